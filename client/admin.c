@@ -63,8 +63,8 @@ static void end_unanswered(struct dom_call *call, enum status status)
 	if (ask->maybe_proposed && !ask->repeatable) {
 		status = STATUS_UNKNOWN_OUTCOME;
 		note(ask, status,
-			bytes_text("the request was sent but not answered; check whether it took effect before you "
-				   "retry"));
+			bytes_text(dns_fault_or(call, "the request was sent but not answered; check whether it took "
+						      "effect before you retry")));
 	} else if (ask->why[0] == '\0' && status == STATUS_TIMED_OUT) {
 		note(ask, status, bytes_text(dns_fault_or(call, "the request timed out")));
 	}

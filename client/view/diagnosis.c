@@ -70,6 +70,10 @@ static const char *plural(uint64_t count)
 /* --- what does not answer -------------------------------------------------------------------------------- */
 
 static const char FIX_CAUSE_ABOVE[] = "fix the cause above; a leader is then elected automatically";
+static const char FIX_DNS_FIRST[] =
+	"repair DNS and start the nodes that are down, then run `domctl doctor` again; a failed lookup does not show "
+	"that "
+	"a node is lost. If a name was removed together with its node, see docs/operations/network.md";
 static const char FIX_LOST_VOTERS[] =
 	"fix the cause above, or check the network between the voters with `domctl region rtt`; writes then resume";
 
@@ -149,13 +153,14 @@ static void meta(struct diagnosis *diagnosis)
 		advise_stopped(diagnosis, json_string("meta has stopped, because every copy is damaged"),
 			json_string("policies, nodes and placement cannot be changed, but keys are still served"),
 			"meta");
-	else if (health->meta_leader == 0)
+	else if (health->meta_leader == 0 && !health->meta_unseen)
 		advise(diagnosis, VERDICT_UNAVAILABLE, json_string("meta has no reachable leader"),
 			json_sprintf("%u of its %u %svoters are available and it needs a majority; policies, nodes and "
 				     "placement cannot be changed, but keys are still served",
 				lacks_new ? health->meta_wanted_alive : health->meta_voters_alive,
 				lacks_new ? health->meta_voters_wanted : health->meta_voters, lacks_new ? "new " : ""),
-			diagnosis->meta_explained ? FIX_CAUSE_ABOVE
+			diagnosis->meta_explained  ? FIX_CAUSE_ABOVE
+			: health->dns_failures > 0 ? FIX_DNS_FIRST
 			: health->meta_voters_alive * 2 > health->meta_voters
 				? "start the nodes that are down; if a majority is up, check the network between them "
 				  "with "
@@ -199,6 +204,7 @@ static void shards(struct diagnosis *diagnosis)
 		json_sprintf("shard %llu (policy %s) has %u of %u voters available", (unsigned long long)first->id,
 			policy_name_of(map, first->policy), answer, voters),
 		diagnosis->leaderless_explained ? FIX_CAUSE_ABOVE
+		: health->dns_failures > 0	? FIX_DNS_FIRST
 		: answer * 2 > voters ? "wait a few seconds for the election; if no leader appears, check the network "
 					"between the voters with `domctl region rtt`"
 		: health->alive < health->nodes
@@ -350,6 +356,8 @@ static const char *const node_fixes[] = {
 		"issue a new one with `domctl cert create-node` and send the node SIGHUP",
 	[NODE_HEALTH_CERT_REFUSED] = "check its node.crt with `domctl cert verify`, and that cas.pem has its CA; if "
 				     "need be, issue a new one with `domctl cert create-node` and send the node SIGHUP",
+	[NODE_HEALTH_UNRESOLVED] = "check this machine's name servers, or add the name to /etc/hosts; until then the "
+				   "node's disk, certificate and replicas go unchecked. This is no sign of an outage",
 };
 
 /* Draining and fencing need a quorum, so they are no way out for nodes whose loss has cost one. */
@@ -363,9 +371,10 @@ static const char *lost_quorum_fix(struct node_blame blame, const char *first, c
 }
 
 /* `otherwise` is for a node that is not fenced, and whose loss has cost no quorum. */
-static const char *silent_node_fix(const struct cluster_map *map, const struct map_node *node, struct node_blame blame,
-	enum node_health state, const char *otherwise, char fix[FIX_MAX])
+static const char *silent_node_fix(const struct diagnosis *diagnosis, const struct map_node *node,
+	struct node_blame blame, enum node_health state, const char *otherwise, char fix[FIX_MAX])
 {
+	const struct cluster_map *map = diagnosis->map;
 	char first[FIX_MAX / 4 * 3];
 
 	if (node->lost)
@@ -379,6 +388,8 @@ static const char *silent_node_fix(const struct cluster_map *map, const struct m
 			"the region is fenced; if it is back, run `domctl region readmit REGION`; otherwise drain and "
 			"decommission its nodes",
 			fix);
+	if (diagnosis->health->dns_failures > 0 && (blame.meta || blame.shards))
+		return state == NODE_HEALTH_DOWN || state == NODE_HEALTH_UNRESOLVED ? FIX_DNS_FIRST : otherwise;
 	snprintf(first, sizeof(first), "%s; only if the data there is lost for good,",
 		state == NODE_HEALTH_DOWN    ? "check the network, and that domiciled is running there"
 		: state == NODE_HEALTH_WIPED ? "if its data volume is not mounted, mount it and restart the node"
@@ -441,7 +452,7 @@ static void silent_node(struct diagnosis *diagnosis, const struct map_node *node
 		advise(diagnosis, urgency_of(blame), json_sprintf("node %s %s", label, node_health_phrase(state)),
 			json_sprintf("%s%s", is_stalled ? "its slow disk can stall it: " : "", status->why),
 			is_stalled ? condition_lookup("disk_slow")->fix
-				   : silent_node_fix(diagnosis->map, node, blame, state, node_fixes[state], fix));
+				   : silent_node_fix(diagnosis, node, blame, state, node_fixes[state], fix));
 }
 
 /* A region of which nothing answers is one thing that is wrong, whatever it has of nodes. */
@@ -460,7 +471,7 @@ static void silent_nodes(struct diagnosis *diagnosis)
 				json_sprintf("none of its %u nodes responds: the region is down or partitioned from "
 					     "this client",
 					region->nodes),
-				silent_node_fix(map, region_representative(map, i), blame, NODE_HEALTH_DOWN,
+				silent_node_fix(diagnosis, region_representative(map, i), blame, NODE_HEALTH_DOWN,
 					"check its network; if the region is permanently lost, run `domctl region "
 					"fence "
 					"REGION`",

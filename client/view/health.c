@@ -70,6 +70,7 @@ static void nodes_health(const struct cluster_map *map, const struct statuses *s
 		health->nodes++;
 		region->nodes++;
 		health->alive += state == NODE_HEALTH_ALIVE;
+		health->dns_failures += node_status_blames_dns(status);
 		region->alive += state == NODE_HEALTH_ALIVE;
 		region->down += state == NODE_HEALTH_DOWN;
 		const bool can_vote =
@@ -157,9 +158,10 @@ void health_of(const struct cluster_map *map, const struct statuses *statuses, s
 		worse(health, VERDICT_DEGRADED, "the copies of %s differ, and no majority agrees",
 			copy_group_name(health->copy_checks.first_undecided).text, 0);
 	nodes_health(map, statuses, health);
+	health->meta_unseen = health->meta_leader == 0 && health->alive == 0 && health->dns_failures > 0;
 	if (group_is_damaged_everywhere(map, statuses, NULL))
 		worse(health, VERDICT_UNAVAILABLE, "%s", "meta has stopped, because every copy is damaged", 0);
-	else if (health->meta_leader == 0)
+	else if (health->meta_leader == 0 && !health->meta_unseen)
 		worse(health, VERDICT_UNAVAILABLE, "meta has no reachable leader%s", "", 0);
 	health->meta_blocked = outage_blocks_commits(map, statuses, NULL, &loss);
 	if (health->meta_blocked)

@@ -12,10 +12,13 @@ struct region_health {
 struct health {
 	enum verdict verdict;
 	uint32_t nodes, alive, shards, led, under_copied, operations;
-	uint32_t unreported; /* Nodes that encrypt or are about to, which placement does not know yet. */
-	uint32_t suspended;  /* Directory shards that have started empty and do not serve yet. */
-	uint32_t blocked;    /* Shards that have a leader but no write quorum. They also count as led. */
-	bool meta_blocked;   /* Meta has a leader but no write quorum. */
+	uint32_t
+		dns_failures; /* Nodes whose names could not be resolved. No recovery is advised while there are any. */
+	bool meta_unseen;     /* No node responded, but some may be running, so meta may have a leader. */
+	uint32_t unreported;  /* Nodes that encrypt or are about to, which placement does not know yet. */
+	uint32_t suspended;   /* Directory shards that have started empty and do not serve yet. */
+	uint32_t blocked;     /* Shards that have a leader but no write quorum. They also count as led. */
+	bool meta_blocked;    /* Meta has a leader but no write quorum. */
 	uint32_t meta_voters, meta_voters_alive, meta_voters_wanted, meta_wanted_alive;
 	uint64_t meta_leader; /* node; 0: none says so */
 	uint64_t refused_total, violation_total;

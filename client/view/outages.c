@@ -20,12 +20,17 @@ bool outage_lacks_key(const struct statuses *statuses, uint64_t node, uint64_t s
 		       condition_find(statuses_node(statuses, node)->json, "key_locked") != NULL);
 }
 
+static bool is_unreachable(const struct node_status *status)
+{
+	return node_health_of(status) != NODE_HEALTH_ALIVE && node_health_of(status) != NODE_HEALTH_UNRESOLVED;
+}
+
 /* Why the node cannot vote in the group, as words that follow its name. NULL if it can. */
 static const char *fault_of(const struct statuses *statuses, uint64_t node, uint64_t group)
 {
 	const struct node_status *status = statuses_node(statuses, node);
 
-	if (node_health_of(status) != NODE_HEALTH_ALIVE)
+	if (is_unreachable(status))
 		return "is unreachable";
 	if (outage_lacks_key(statuses, node, group))
 		return "has a locked encryption key";
@@ -144,7 +149,7 @@ static struct outage unreachable_nodes(const struct cluster_map *map, const stru
 	struct outage outage = { 0 };
 
 	for (uint32_t i = 0; i < map->node_count; i++)
-		if (node_health_of(statuses_node(statuses, map->nodes[i].id)) != NODE_HEALTH_ALIVE)
+		if (is_unreachable(statuses_node(statuses, map->nodes[i].id)))
 			outage.faults[i] = NODE_FAULT_UNREACHABLE;
 	return outage;
 }

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/resolve.h"
 #include "client/view/conditions.h"
 #include "client/view/damage.h"
 #include "client/view/json.h"
@@ -75,11 +76,18 @@ void statuses_mark_isolated(struct statuses *statuses)
 	}
 }
 
-bool statuses_peers_miss(const struct statuses *statuses, const struct cluster_map *map, uint64_t node)
+static bool is_heard(const struct statuses *statuses, uint64_t node)
 {
 	for (uint32_t i = 0; i < statuses->count; i++)
 		if (contains_id(json_object_get(statuses->at[i].json, "alive"), node))
-			return false;
+			return true;
+	return false;
+}
+
+bool statuses_peers_miss(const struct statuses *statuses, const struct cluster_map *map, uint64_t node)
+{
+	if (is_heard(statuses, node))
+		return false;
 	for (const struct map_shard *shard = map->shards; shard < map->shards + map->shard_count; shard++) {
 		if (map_replica_on(shard->replicas, shard->replica_count, node) == NULL)
 			continue;
@@ -93,6 +101,26 @@ bool statuses_peers_miss(const struct statuses *statuses, const struct cluster_m
 	return false;
 }
 
+bool node_status_blames_dns(const struct node_status *status)
+{
+	return status->json == NULL && strstr(status->why, RESOLVE_FAULT) != NULL;
+}
+
+void statuses_mark_unresolved(struct statuses *statuses, const struct cluster_map *map)
+{
+	for (struct node_status *status = statuses->at; status < statuses->at + statuses->count; status++) {
+		if (!node_status_blames_dns(status))
+			continue;
+		const size_t used = strlen(status->why);
+
+		status->unresolved = !statuses_peers_miss(statuses, map, status->node);
+		snprintf(status->why + used, sizeof(status->why) - used, "; %s",
+			!status->unresolved		   ? "its peers do not hear it either"
+			: is_heard(statuses, status->node) ? "its peers hear it, so it is running"
+							   : "none of its peers could be asked about it");
+	}
+}
+
 enum node_health node_health_of(const struct node_status *status)
 {
 	static const enum node_health unanswered[] = {
@@ -104,6 +132,8 @@ enum node_health node_health_of(const struct node_status *status)
 
 	if (status == NULL)
 		return NODE_HEALTH_DOWN;
+	if (status->unresolved)
+		return NODE_HEALTH_UNRESOLVED;
 	if (status->json == NULL)
 		return status->wiped ? NODE_HEALTH_WIPED : unanswered[certificate_fault_of(status->why)];
 	return status->isolated ? NODE_HEALTH_ISOLATED : NODE_HEALTH_ALIVE;
@@ -121,6 +151,8 @@ static const struct {
 	[NODE_HEALTH_CERT_NOT_YET_VALID] = { "CERT_NOT_YET_VALID", "has a certificate that is not yet valid",
 		REPLICA_HEALTH_DOWN },
 	[NODE_HEALTH_CERT_REFUSED] = { "CERT_REFUSED", "has a certificate that is not accepted", REPLICA_HEALTH_DOWN },
+	[NODE_HEALTH_UNRESOLVED] = { "UNRESOLVED", "could not be checked, because DNS fails on this machine",
+		REPLICA_HEALTH_UNKNOWN },
 };
 
 const char *node_health_phrase(enum node_health health)

@@ -14,6 +14,7 @@ enum node_health {
 	NODE_HEALTH_CERT_EXPIRED,
 	NODE_HEALTH_CERT_NOT_YET_VALID,
 	NODE_HEALTH_CERT_REFUSED,
+	NODE_HEALTH_UNRESOLVED, /* Not asked, because DNS failed here. Nothing shows that it is down. */
 };
 
 enum replica_health {
@@ -26,7 +27,7 @@ enum replica_health {
 	REPLICA_HEALTH_DIVERGED,
 	REPLICA_HEALTH_LOCKED,	/* Its node lacks the policy's encryption key. */
 	REPLICA_HEALTH_BEHIND,	/* A voter that lacks entries committed more than 5 s ago. */
-	REPLICA_HEALTH_UNKNOWN, /* Its node's status is truncated and omits it. */
+	REPLICA_HEALTH_UNKNOWN, /* Its node's status is truncated and omits it, or its node is unresolved. */
 };
 
 /* Compares the nodes' views of each other. Call it once after collecting statuses over client connections, which can
@@ -35,6 +36,12 @@ void statuses_mark_isolated(struct statuses *statuses);
 
 /* Whether a node that shares a shard with this one has answered, and no node that answered hears it. */
 bool statuses_peers_miss(const struct statuses *statuses, const struct cluster_map *map, uint64_t node);
+
+/* Whether the node could not be asked because the lookup of its name failed. */
+bool node_status_blames_dns(const struct node_status *status);
+/* Marks such nodes, unless their peers miss them too. Call it once after collecting statuses over client connections.
+ */
+void statuses_mark_unresolved(struct statuses *statuses, const struct cluster_map *map);
 
 enum node_health node_health_of(const struct node_status *status); /* NULL counts as down. */
 const char *node_health_phrase(enum node_health health);	   /* Completes "node NAME ...". */

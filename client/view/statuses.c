@@ -24,6 +24,7 @@ void node_status_drop(struct node_status *status)
 	status->replica_count = 0;
 	status->wiped = false;
 	status->isolated = false;
+	status->unresolved = false;
 }
 
 void node_status_mark_wiped(struct node_status *status)
@@ -111,31 +112,54 @@ bool statuses_omit(const struct statuses *statuses, uint64_t node, uint64_t shar
 	       replica_of(status, shard) == NULL;
 }
 
+static bool is_unresolved(const struct statuses *statuses, uint64_t node)
+{
+	const struct node_status *status = statuses_node(statuses, node);
+
+	return status != NULL && status->unresolved;
+}
+
 uint64_t statuses_leader(const struct statuses *statuses, uint64_t shard)
 {
 	uint64_t leader = 0, term = 0;
+	bool any_unresolved = false;
 
 	for (uint32_t i = 0; i < statuses->count; i++) {
 		const json_t *replica = replica_of(&statuses->at[i], shard);
 
+		any_unresolved |= statuses->at[i].unresolved;
 		if (replica == NULL || strcmp(field_text(replica, "role"), "leader") != 0 ||
 			field_u64(replica, "term") < term)
 			continue;
 		term = field_u64(replica, "term");
 		leader = statuses->at[i].node;
 	}
+	for (uint32_t i = 0; any_unresolved && i < statuses->count; i++) {
+		const json_t *replica = replica_of(&statuses->at[i], shard);
+
+		if (field_u64(replica, "term") > term && is_unresolved(statuses, field_u64(replica, "leader_node"))) {
+			term = field_u64(replica, "term");
+			leader = field_u64(replica, "leader_node");
+		}
+	}
 	return leader;
 }
 
 bool statuses_lack_leader(const struct statuses *statuses, const struct map_shard *shard)
 {
+	bool reported = false, unresolved = false;
+
 	if (statuses_leader(statuses, shard->id) != 0)
 		return false;
-	for (unsigned i = 0; i < shard->replica_count; i++)
-		if (shard->replicas[i].role != ROLE_WITNESS &&
-			statuses_omit(statuses, shard->replicas[i].node, shard->id))
+	for (unsigned i = 0; i < shard->replica_count; i++) {
+		const struct map_replica *replica = &shard->replicas[i];
+
+		if (replica->role != ROLE_WITNESS && statuses_omit(statuses, replica->node, shard->id))
 			return false;
-	return true;
+		reported |= statuses_replica(statuses, replica->node, shard->id) != NULL;
+		unresolved |= replica->role == ROLE_VOTER && is_unresolved(statuses, replica->node);
+	}
+	return reported || !unresolved;
 }
 
 bool statuses_may_lead(const struct statuses *statuses, const struct map_shard *shard, uint64_t node)

@@ -19,6 +19,7 @@ struct node_status {
 	char why[192];
 	bool wiped;			 /* It responded without a node id; `json` is NULL. */
 	bool isolated;			 /* Set by statuses_mark_isolated(). */
+	bool unresolved;		 /* Set by statuses_mark_unresolved(). */
 	struct replica_status *replicas; /* by shard */
 	uint32_t replica_count;
 };
@@ -38,9 +39,9 @@ const struct node_status *statuses_node(const struct statuses *statuses, uint64_
 const json_t *statuses_replica(const struct statuses *statuses, uint64_t node, uint64_t shard);
 /* The node's status is truncated and lacks the shard, so it is unknown whether the node hosts it. */
 bool statuses_omit(const struct statuses *statuses, uint64_t node, uint64_t shard);
-/* The node that leads the shard, by the highest term; 0: none says so. */
+/* The node that leads the shard, by the highest term; 0: none says so. Its followers speak for an unresolved node. */
 uint64_t statuses_leader(const struct statuses *statuses, uint64_t shard);
-/* No node says that it leads the shard, and no omitted replica could. */
+/* No node says that it leads the shard, and no omitted or unresolved replica could do so unnoticed. */
 bool statuses_lack_leader(const struct statuses *statuses, const struct map_shard *shard);
 /* The node leads the shard, or no leader is known and the node is a voter that has not reported its role. */
 bool statuses_may_lead(const struct statuses *statuses, const struct map_shard *shard, uint64_t node);

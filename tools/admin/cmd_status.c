@@ -145,6 +145,13 @@ static void suggest_recovery(const struct health *health)
 	const bool lacks_voters =
 		2 * health->meta_voters_alive <= health->meta_voters || health_lacks_new_voters(health);
 
+	if (health->dns_failures > 0) {
+		printf("%sdns%s         %u of %u node names do not resolve here, which does not show that those nodes "
+		       "are "
+		       "down; see `domctl doctor`\n",
+			paint(stdout, PAINT_WARN), paint(stdout, PAINT_OFF), health->dns_failures, health->nodes);
+		return;
+	}
 	if (health->meta_blocked || (health->meta_leader == 0 && lacks_voters))
 		printf(format, paint(stdout, PAINT_BAD), paint(stdout, PAINT_OFF), "meta has none",
 			"domctl cluster recover");

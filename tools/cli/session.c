@@ -653,6 +653,7 @@ void session_statuses(const struct session *session, uint32_t timeout_ms, struct
 		else
 			dom_call_free(calls[i]);
 	}
+	statuses_mark_unresolved(statuses, map);
 	statuses_mark_isolated(statuses);
 }
 

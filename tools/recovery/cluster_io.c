@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/random.h"
+#include "base/resolve.h"
 #include "tools/cli/errors.h"
 #include "tools/recovery/call_status.h"
 
@@ -31,6 +32,12 @@ static void ask_nodes(void *arg, const struct node_set *nodes, const char *verb,
 	for (unsigned i = 0; i < nodes->count; i++) {
 		const enum dom_status status = dom_call_wait(calls[i]);
 		const dom_bytes value = status == DOM_OK ? dom_call_value(calls[i], 0) : (dom_bytes){ 0 };
+		if (status != DOM_OK && strcmp(verb, REBUILD_VERB_SURVEY) == 0 &&
+			strstr(dom_call_message(calls[i]), RESOLVE_FAULT) != NULL)
+			fprintf(stderr,
+				"warning: node %llu was not asked and may be running: %s. Repair DNS first, unless the "
+				"name was removed together with the node.\n",
+				(unsigned long long)nodes->ids[i], dom_call_message(calls[i]));
 		answered(answered_arg, nodes->ids[i], status_of_answer(status, dom_call_served_by(calls[i])),
 			status == DOM_OK ? bytes_of(value.data, value.size) : bytes_text(dom_call_message(calls[i])));
 		dom_call_free(calls[i]);

@@ -5,7 +5,9 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
+#include "base/resolve.h"
 #include "policy/map/subject.h"
 #include "policy/map/subject_binding.h"
 
@@ -69,8 +71,15 @@ static void take_survey(void *arg, uint64_t node, enum status status, struct byt
 /* A node that refuses the request is running, and must not be taken for lost. */
 static void take_survey_or_silence(void *arg, uint64_t node, enum status status, struct bytes answer)
 {
-	if (status != STATUS_TIMED_OUT)
+	struct recovery *recovery = arg;
+	char why[RECOVERY_TEXT_MAX];
+	if (status != STATUS_TIMED_OUT) {
 		take_survey(arg, node, status, answer);
+		return;
+	}
+	snprintf(why, sizeof(why), "%.*s", (int)answer.size, answer.size > 0 ? (const char *)answer.data : "");
+	if (strstr(why, RESOLVE_FAULT) != NULL)
+		(void)node_set_add(&recovery->unresolved, node);
 }
 
 static bool fetch_map(struct recovery *recovery, uint64_t epoch)
@@ -277,6 +286,21 @@ static bool check_lost_are_silent(struct recovery *recovery)
 	return true;
 }
 
+/* A refusal that rests on the silence of a running node would give the wrong advice. Returns false. */
+static bool blame_dns(struct recovery *recovery)
+{
+	for (unsigned i = 0; i < recovery->unresolved.count; i++) {
+		const uint64_t node = recovery->unresolved.ids[i], hearer = survey_hearer_of(&recovery->survey, node);
+		if (hearer == 0 || recovery->has_quorum)
+			continue;
+		recovery->status = STATUS_OK;
+		return fail_with(recovery, STATUS_CONFLICT, "repair DNS on this machine, then run `domctl doctor`",
+			"DNS does not resolve the name of %s here, but it is running: %s hears its heartbeats",
+			node_name(recovery, node).text, node_name(recovery, hearer).text);
+	}
+	return false;
+}
+
 bool recovery_plan(struct recovery *recovery, uint64_t scope)
 {
 	if (!survey_cluster(recovery))
@@ -285,9 +309,9 @@ bool recovery_plan(struct recovery *recovery, uint64_t scope)
 	if (recovery->targets == NULL)
 		abort();
 	if (scope != META_GROUP && !check_meta_works(recovery))
-		return false;
+		return blame_dns(recovery);
 	const bool planned = scope == RECOVER_ALL_SHARDS ? plan_all_shards(recovery) : plan_one_group(recovery, scope);
-	return planned && check_lost_are_silent(recovery);
+	return (planned && check_lost_are_silent(recovery)) || blame_dns(recovery);
 }
 
 /* --- carrying it out --- */

@@ -38,7 +38,8 @@ struct recovery {
 	bool starts_empty; /* Shards without a usable copy are targets too. */
 	const struct cluster_map *map;
 	struct survey survey;
-	struct node_set lost; /* The nodes to fence. */
+	struct node_set unresolved; /* Not surveyed, because the lookup of their names failed. */
+	struct node_set lost;	    /* The nodes to fence. */
 	size_t target_count;
 	struct recovery_target *targets;
 	size_t hopeless_count; /* Requested groups without a quorum that have no usable copy either. */

@@ -130,6 +130,56 @@ static void an_omitted_replica_is_unknown(void **state)
 	json_decref(items);
 }
 
+/* Only n1 can respond, with `said`. The names of the others do not resolve. */
+static json_t *diagnose_without_dns(const char *said)
+{
+	json_decref(diagnose((const char *const[NODES]){ said }));
+	for (uint32_t i = said != NULL; i < NODES; i++)
+		snprintf(statuses.at[i].why, sizeof(statuses.at[i].why), "DNS lookup of n.test got no answer in time");
+	statuses_mark_unresolved(&statuses, &map);
+	json_t *items = rediagnose();
+
+	for (size_t i = 0; i < json_array_size(items); i++)
+		assert_null(strstr(field_text(json_array_get(items, i), "do"), " recover"));
+	return items;
+}
+
+static void a_failed_lookup_is_no_outage(void **state)
+{
+	json_t *items = diagnose_without_dns(
+		"{\"alive\":[\"2\",\"3\",\"4\"],\"replicas\":["
+		"{\"shard\":\"1\",\"role\":\"follower\",\"term\":2,\"leader_node\":\"3\"},"
+		"{\"shard\":\"7\",\"role\":\"follower\",\"term\":2,\"leader_node\":\"2\"}]," WELL "}");
+
+	(void)state;
+	assert_int_equal(health.verdict, VERDICT_DEGRADED);
+	assert_int_equal(health.meta_leader, 3);
+	assert_int_equal(health.led, 1);
+	assert_int_equal(health.under_copied, 0);
+	assert_int_equal(json_array_size(items), 3);
+	assert_says(items, 0, "what", "DNS");
+	assert_says(items, 0, "why", "its peers hear it");
+	json_decref(items);
+
+	items = diagnose_without_dns(NULL);
+	assert_int_equal(health.verdict, VERDICT_DEGRADED);
+	assert_int_equal(json_array_size(items), NODES);
+	assert_says(items, 0, "why", "none of its peers could be asked");
+	json_decref(items);
+}
+
+static void an_outage_without_dns_is_reported_but_not_recovered(void **state)
+{
+	json_t *items = diagnose_without_dns("{\"alive\":[],\"replicas\":[" FOLLOW "]," WELL "}");
+
+	(void)state;
+	assert_int_equal(health.verdict, VERDICT_UNAVAILABLE);
+	assert_int_equal(node_health_of(&statuses.at[1]), NODE_HEALTH_DOWN);
+	assert_says(items, 0, "why", "its peers do not hear it either");
+	assert_says(items, 0, "do", "repair DNS");
+	json_decref(items);
+}
+
 static void the_most_urgent_comes_first(void **state)
 {
 	/* Nothing in `far`, n2 away: the shard has no leader, and meta has. */
@@ -718,6 +768,8 @@ int main(void)
 		cmocka_unit_test_setup(each_condition_has_a_verdict_and_a_fix, set_up),
 		cmocka_unit_test_setup(a_cluster_without_writable_keys_is_reported, set_up),
 		cmocka_unit_test_setup(of_a_sound_cluster_there_is_nothing_to_say, set_up),
+		cmocka_unit_test_setup(a_failed_lookup_is_no_outage, set_up),
+		cmocka_unit_test_setup(an_outage_without_dns_is_reported_but_not_recovered, set_up),
 		cmocka_unit_test_setup(an_omitted_replica_is_unknown, set_up),
 		cmocka_unit_test_setup(a_suspended_directory_is_reported, set_up),
 		cmocka_unit_test_setup(the_oldest_copy_check_is_found, set_up),
