@@ -20,7 +20,7 @@ static int find_group(const struct session *session, const char *text, uint64_t 
 	return session_shard(session, text) != NULL ? EXIT_OK : EXIT_NOT_FOUND;
 }
 
-static int reach_goal(const struct session *session, struct copy_task *task, enum copy_goal goal)
+static int reach_goal(struct session *session, struct copy_task *task, enum copy_goal goal)
 {
 	task->goal = goal;
 	copy_tasks_run(session, task, 1);
@@ -30,6 +30,10 @@ static int reach_goal(const struct session *session, struct copy_task *task, enu
 		return fail(session->invocation, task->refusal == STATUS_DENIED ? "DOM-G001" : "DOM-P005",
 			goal == COPY_GOAL_KEEP ? "that copy cannot be kept" : "cannot compare the copies", NULL, "%s",
 			task->why);
+	if (task->group != META_GROUP && session_refresh(session) == EXIT_OK &&
+		map_shard_find(session->map, task->group) == NULL)
+		return fail(session->invocation, "DOM-S026", "the shard was merged or deleted before it answered",
+			"run `domctl cluster check`", "a merge goes on as soon as the copies agree or one is chosen");
 	return fail(session->invocation, "DOM-S026",
 		goal == COPY_GOAL_KEEP ? "the choice may or may not have been recorded"
 				       : "the copies were not compared",
@@ -52,7 +56,7 @@ static void show(const struct session *session, const struct copy_task *task, js
 	fflush(stdout);
 }
 
-static int compare(const struct session *session, struct copy_task *task)
+static int compare(struct session *session, struct copy_task *task)
 {
 	const struct invocation *invocation = session->invocation;
 	const bool lists_keys = flag_given(invocation, "diff");
@@ -111,7 +115,7 @@ static void assume_choice(struct copy_task *task)
 		copy->state = copy->variant == kept ? COPY_AGREES : COPY_DIFFERS;
 }
 
-static int keep(const struct session *session, struct copy_task *task)
+static int keep(struct session *session, struct copy_task *task)
 {
 	const struct invocation *invocation = session->invocation;
 	const struct map_node *node = session_node(session, flag_text(invocation, "keep"));

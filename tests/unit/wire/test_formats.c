@@ -129,10 +129,10 @@ static void test_client_messages(void **state)
 {
 	(void)state;
 	MESSAGE("request",
-		OF_NODE(MESSAGE_REQUEST,
-			.ask = { OPERATION_TXN, READ_NEAREST, true, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23,
-				24, SLICE("key"), SLICE("after"), SLICE("value"), { { 25, 26 }, 27 }, { 28, 29, 30 },
-				.restore_version = 31, 32, SLICE("p"), SLICE("origin"), true, SLICE("s") }));
+		OF_NODE(MESSAGE_REQUEST, .ask = { OPERATION_TXN, READ_NEAREST, true, 11, 12, 13, 14, 15, 16, { 17 }, 18,
+						 19, 20, 21, 22, 23, 24, SLICE("key"), SLICE("after"), SLICE("value"),
+						 { { 25, 26 }, 27 }, { 28, 29, 30 }, .restore_version = 31, 32,
+						 SLICE("p"), SLICE("origin"), true, SLICE("s") }));
 	MESSAGE("request-level-1",
 		OF_NODE(MESSAGE_REQUEST, .ask = { .operation = OPERATION_GET, .retry = true, .key = SLICE("key") }));
 	MESSAGE("request-started", OF_NODE(MESSAGE_REQUEST, .ask = { .operation = OPERATION_PUT, .start_us = 1 }));
