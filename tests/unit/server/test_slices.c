@@ -8,6 +8,7 @@
 #include <cmocka.h>
 
 #include "server/daemon/own_client.h"
+#include "server/node/admission/internal.h"
 #include "server/node/slices/slices.h"
 #include "tests/unit/server/direct_requests.h"
 #include "wire/txn.h"
@@ -78,7 +79,9 @@ static const struct direct_reply *send_transactions(const char *prefix)
 	const struct direct_reply *reply = NULL;
 	struct packer packer;
 	char key[KEY_SIZE];
+	struct flow_window *window = &node_hosted(server->node, shard()->id)->admission->policy->window;
 
+	window->bytes = window->limits.max; /* On a slow machine, admission would hold most of them back. */
 	for (unsigned entry = 0; entry < ENTRIES; entry++) {
 		pack_init(&packer, parts, sizeof(parts));
 		for (unsigned i = 0; i < KEYS; i++)
