@@ -1,4 +1,4 @@
 /* base/feature.c: see base/feature.h. */
 #include "base/feature.h"
 
-const struct feature_range feature_range_own = { FEATURE_OLDEST, FEATURE_NEWEST };
+const struct feature_range feature_range_own = { FEATURE_OLDEST_OPERATED, FEATURE_NEWEST };

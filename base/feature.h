@@ -5,12 +5,12 @@
  *
  * Every feature is listed here and nowhere else. What is new in a format is a feature with a level of its own:
  *  - whoever would write or send it asks map_feature(map, FEATURE_X) first;
- *  - whoever reads knows all forms of the range, whatever the map says: others may have heard of the new level before;
- *  - when FEATURE_OLDEST passes it, the question goes, and the older form of messages; that of what lies on disk stays.
- * docs/development/formats.md says how each format grows. HELLO never does. */
+ *  - whoever reads knows all forms of the range, whatever the map says: others may have heard of the new level before.
+ * docs/development/formats.md says how each format grows, and what may be retired. HELLO never changes. */
 #ifndef DOMICILE_BASE_FEATURE_H
 #define DOMICILE_BASE_FEATURE_H
 
+#include <assert.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -90,9 +90,19 @@ enum feature {
 	FEATURE_DAMAGE_RECORDS = 5,	/* a node keeps a file of the damage that it has found */
 	FEATURE_FLOW_CONTROL = 5,	/* two nodes that both support it exchange fragments and marks, at any level */
 	/* The next one: what is new with it, and FEATURE_NEWEST moves. */
-	FEATURE_OLDEST = FEATURE_FIRST,
 	FEATURE_NEWEST = FEATURE_COPY_CHECK,
 };
+enum {
+	/* The lowest level of a client that a node serves. */
+	FEATURE_OLDEST_CLIENT = FEATURE_FIRST,
+	/* The lowest level of a map that decodes, also in a backup, and of an entry of meta's log that is replayed. */
+	FEATURE_OLDEST_FORMAT = FEATURE_FIRST,
+	/* The lowest level of a cluster that this version runs in, and so of a data directory that it opens. */
+	FEATURE_OLDEST_OPERATED = FEATURE_FIRST,
+};
+static_assert(FEATURE_OLDEST_CLIENT == 1, "programs written for any release must keep working");
+static_assert(FEATURE_OLDEST_FORMAT == 1, "the data and backups of every release must stay readable");
+
 struct feature_range {
 	uint8_t oldest, newest; /* levels, inclusive; from 1 */
 };
@@ -106,6 +116,11 @@ static inline bool feature_range_valid(struct feature_range range)
 static inline bool feature_range_has(struct feature_range range, uint8_t level)
 {
 	return level >= range.oldest && level <= range.newest;
+}
+/* Whether this program knows the formats of the level, even if it cannot run in a cluster at that level. */
+static inline bool feature_format_known(uint8_t level)
+{
+	return level >= FEATURE_OLDEST_FORMAT && level <= feature_range_own.newest;
 }
 /* Why who speaks this range has no place in a cluster of that level, and what to do; NULL: it has one. */
 static inline const char *feature_refusal(struct feature_range range, uint8_t level)

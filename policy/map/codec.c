@@ -670,7 +670,7 @@ static void map_codec(struct codec codec, struct pass *pass)
 
 void cluster_map_encode_pieces(const struct cluster_map *map, struct packer *packer, struct map_cutter *cutter)
 {
-	assert(feature_range_has(feature_range_own, map->feature_level));
+	assert(feature_format_known(map->feature_level));
 	map_codec(codec_writer(packer), &(struct pass){ .map = (struct cluster_map *)map, .cutter = cutter });
 }
 
@@ -713,7 +713,7 @@ enum status cluster_map_decode(struct bytes bytes, struct cluster_map *map)
 	struct unpacker unpacker;
 
 	map_empty(map);
-	if (!feature_range_has(feature_range_own, level))
+	if (!feature_format_known(level))
 		return level == 0 ? STATUS_INVALID : STATUS_UNSUPPORTED;
 	unpack_init(&unpacker, bytes);
 	map_codec(codec_reader(&unpacker), &pass);

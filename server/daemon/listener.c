@@ -367,7 +367,7 @@ static enum status on_established(struct connection *connection, void *arg, cons
 		connection_set_idle_timeout(connection, 0);
 	connection_set_compress(connection, !server_same_region(server, who->place));
 	/* A client shows a refusal only if it arrives before our HELLO, so wait if the client may be too old. */
-	incoming->hello_deferred = !incoming->peer && old_client_refusal(node_map(server->node), FEATURE_OLDEST);
+	incoming->hello_deferred = !incoming->peer && old_client_refusal(node_map(server->node), FEATURE_OLDEST_CLIENT);
 	return incoming->hello_deferred ? STATUS_OK : send_hello(incoming);
 }
 

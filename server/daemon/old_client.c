@@ -19,7 +19,7 @@ uint8_t old_client_level(const struct message_hello *hello)
 	/* The certificate does not tell: a client may use a node's. Only nodes send a boot id, and it is never 0. */
 	bool is_node = hello->boot != 0;
 	uint8_t level = hello->features.newest;
-	return !is_node && level >= feature_range_own.oldest && level < feature_range_own.newest ? level : 0;
+	return !is_node && level >= FEATURE_OLDEST_CLIENT && level < feature_range_own.newest ? level : 0;
 }
 
 const char *old_client_refusal(const struct cluster_map *map, uint8_t level)

@@ -8,7 +8,7 @@
 #include "wire/message.h"
 
 /* The level at which to serve the sender of a HELLO on the client protocol. 0 if there is no translation: the sender is
- * up to date, is a node that wants to join, or is older than every level that this node supports. */
+ * up to date, or is a node that wants to join. */
 uint8_t old_client_level(const struct message_hello *hello);
 
 /* Why a client of `level` cannot use this map, or NULL if it can. Level 0 means a current client. */

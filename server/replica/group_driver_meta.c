@@ -102,8 +102,7 @@ enum status meta_checkpoint(struct driver *driver)
 static bool outgrown(struct meta_memory *meta, struct cluster_map *map)
 {
 	struct change *change = &meta->change;
-	if (change->kind != CHANGE_FEATURE_LEVEL || change->dry_run ||
-		feature_range_has(feature_range_own, change->feature_level))
+	if (change->kind != CHANGE_FEATURE_LEVEL || change->dry_run || feature_format_known(change->feature_level))
 		return false;
 	change->dry_run = true;
 	meta_apply(map, change, &meta->result);

@@ -3,7 +3,7 @@
 
 #include "base/feature.h"
 
-static struct feature_range levels = { FEATURE_OLDEST, FEATURE_NEWEST };
+static struct feature_range levels = { FEATURE_OLDEST_OPERATED, FEATURE_NEWEST };
 extern const struct feature_range feature_range_own __attribute__((alias("levels")));
 static uint8_t newest = FEATURE_NEWEST; /* Of all runs. */
 

@@ -475,9 +475,9 @@ static void test_damaged_bytes(void **state)
 	}
 	assert_true(accepted > 1000); /* most bytes are free: ids, keys */
 	memcpy(bad, bytes, encoded.size);
-	for (unsigned version = 1; version < 256; version++) { /* newer ones, and older ones, are refused by name */
+	for (unsigned version = 1; version < 256; version++) { /* newer ones are refused by name */
 		bad[0] = (uint8_t)version;
-		if (feature_range_has(feature_range_own, bad[0]))
+		if (feature_format_known(bad[0]))
 			continue;
 		assert_int_equal(cluster_map_decode(bytes_of(bad, encoded.size), copy), STATUS_UNSUPPORTED);
 		expect_empty(copy);
