@@ -325,7 +325,10 @@ void ask_answered(struct run *run, struct slot *slot, const struct message *mess
 		}
 		router_learn_rtt(call->client->router, endpoint->node, (uint32_t)((now_ns - sent_ns) / 1000));
 		call->version = (now_ns - sent_ns) / 1000;
-		call_end(call, STATUS_OK, "");
+		if (call_set_value(call, bytes_of(&endpoint->features, sizeof(endpoint->features)), call->version))
+			call_end(call, STATUS_OK, "");
+		else
+			call_end(call, STATUS_NO_MEMORY, "");
 		break;
 	case ASK_CHANGE:
 		answered_change(call, &message->reply, endpoint->node);

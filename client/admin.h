@@ -45,7 +45,8 @@ void client_limit_outage_wait(dom_client *client);
 void client_wait_for_transfers(dom_client *client);
 /* The name in the client's certificate, such as "ops". */
 const char *client_certificate_name(const dom_client *client);
-/* Measured round trip to a node: a fresh ping. version(0): microseconds. */
+/* Measured round trip to a node: a fresh ping. version(0): microseconds. value(0): the struct feature_range of the
+ * process that answered. */
 DOM_MUST dom_call *client_ping(dom_client *client, uint64_t node, uint32_t timeout_ms);
 /* Where an operation on this key would go from here and why, without sending anything: see client/router.h. */
 

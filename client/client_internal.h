@@ -114,8 +114,9 @@ struct endpoint {
 	uint8_t state;
 	bool own; /* the node that this client lives in: READY always */
 	bool ping_open, established;
-	bool unmapped;	   /* The node last reported that it has no cluster map: it is new or was wiped. */
-	uint32_t failures; /* dials in a row */
+	bool unmapped;		       /* The node last reported that it has no cluster map: it is new or was wiped. */
+	struct feature_range features; /* The levels that the node supports, from its last HELLO. */
+	uint32_t failures;	       /* dials in a row */
 	uint64_t heard_ns, dialled_ns, ready_ns, redial_ns;
 	struct list slots;
 

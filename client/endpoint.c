@@ -214,6 +214,7 @@ struct endpoint *endpoint_own(struct dom_client *client)
 	if (!endpoint)
 		return NULL;
 	endpoint->own = endpoint->established = true;
+	endpoint->features = feature_range_own;
 	endpoint->state = ENDPOINT_READY;
 	return endpoint;
 }
@@ -680,6 +681,7 @@ static enum status heard_hello(struct endpoint *endpoint, const struct message_h
 	if (!identify(endpoint))
 		return STATUS_DENIED;
 	endpoint->state = ENDPOINT_READY;
+	endpoint->features = hello->features;
 	endpoint->unmapped = client->resolved && hello->map_epoch == 0;
 	endpoint->ready_ns = client_now();
 	endpoint->failures = 0;

@@ -416,6 +416,7 @@ static struct buffer *status_make(const struct node *node, enum status_reader re
 	json_write_u64(json, "old_clients", node->io.old_clients == NULL ? 0 : node->io.old_clients(node->io.arg));
 	json_write_u64(json, "wall_us", node_wall_us(node, node->clock.system_offset_us));
 	slow_json(node, slow ? SLOW_TOLD : 0, json);
+	json_write_u64(json, "feature_level", map->feature_level);
 	json_write_string(json, "version", DOMICILE_VERSION);
 	json_write_string(json, "commit", build_commit);
 	status_conditions(node, status_replicas(node, json), json);
