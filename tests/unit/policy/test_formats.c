@@ -529,13 +529,13 @@ static const struct change *unpack_wrapped(struct unpacker *in)
 }
 
 static struct change wrapped;
-static struct backup_change_bytes storage;
+static uint8_t storage[sizeof(struct backup_change_bytes) + GOLDEN_SIZE_MAX];
 
 static void pack_restore_change(const struct restore_change *restore, struct packer *out)
 {
 	struct packer body;
 
-	pack_init(&body, storage.data, sizeof(storage.data));
+	pack_init(&body, storage, sizeof(storage));
 	restore_change_wrap(restore, &body, &wrapped);
 	pack_wrapped(&wrapped, out);
 }
@@ -546,7 +546,7 @@ struct stream_progress {
 };
 
 GOLDEN_FORMAT(backup_change, backup_change,
-	(backup_change_wrap(value, &storage, &wrapped), pack_wrapped(&wrapped, out)),
+	(backup_change_wrap_large(value, storage, &wrapped), pack_wrapped(&wrapped, out)),
 	!backup_change_unwrap(unpack_wrapped(in), value));
 GOLDEN_PAIR(backup_report);
 GOLDEN_FORMAT(stream_progress, stream_progress, backup_progress_encode(value->stream, &value->progress, out),
@@ -564,6 +564,56 @@ GOLDEN_PAIR(restore_rehash);
 GOLDEN_PAIR(restore_roster);
 GOLDEN_PAIR(restore_reach);
 GOLDEN_PAIR(restore_doubt);
+
+/* Each action with all of its own fields set, to different values. */
+static void test_backup_actions(void **state)
+{
+	(void)state;
+	GOLDEN("action-add-target", backup_change, .action = BACKUP_ADD_TARGET,
+		.target = { .name = "t",
+			.url = "file:///t",
+			.place = { "eu" },
+			.fingerprint = "print",
+			.archive = true,
+			.read_only = true,
+			.history = "history",
+			.revision = 11,
+			.identity = "identity",
+			.times_readded = 1 });
+	GOLDEN("action-remove-target", backup_change, .action = BACKUP_REMOVE_TARGET, .target.name = "t");
+	GOLDEN("action-set-schedule", backup_change, .action = BACKUP_SET_SCHEDULE,
+		.target = { .name = "t", .schedule = { 11, 12, 13, 14 } });
+	GOLDEN("action-create", backup_change, .action = BACKUP_CREATE, .target.name = "t",
+		.policies = SLICE("12345678"), .full = true, .rate = 11);
+	GOLDEN("action-cancel", backup_change, .action = BACKUP_CANCEL, .run = 11);
+	GOLDEN("action-start-scheduled", backup_change, .action = BACKUP_START_SCHEDULED,
+		.target = { .id = 11, .scheduled_us = 12 });
+	GOLDEN("action-start-repair", backup_change, .action = BACKUP_START_REPAIR, .target.id = 11);
+	GOLDEN("action-note-gap", backup_change, .action = BACKUP_NOTE_GAP, .stream = 11, .run = 12);
+	GOLDEN("action-begin-seal", backup_change, .action = BACKUP_BEGIN_SEAL, .run = 11, .stage_epoch = 12,
+		.cut = 13);
+	GOLDEN("action-begin-commit", backup_change, .action = BACKUP_BEGIN_COMMIT, .run = 11, .stage_epoch = 12);
+	GOLDEN("action-note-manifest", backup_change, .action = BACKUP_NOTE_MANIFEST, .run = 11, .stage_epoch = 12,
+		.target.id = 13, .bytes = 14);
+	GOLDEN("action-fail", backup_change, .action = BACKUP_FAIL, .run = 11, .stage_epoch = 12, .target.id = 13,
+		.policies = SLICE("12345678"), .cause = "cause");
+	GOLDEN("action-rescan", backup_change, .action = BACKUP_RESCAN, .run = 11, .stage_epoch = 12);
+	GOLDEN("action-add-ancestors", backup_change, .action = BACKUP_ADD_ANCESTORS, .ancestors = LINEAGE,
+		.inheritance = SLICE("inheritance"));
+	GOLDEN("action-rotate-key", backup_change, .action = BACKUP_ROTATE_KEY,
+		.target = { .name = "t", .id = 11, .revision = 12, .fingerprint = "print" });
+	GOLDEN("action-note-identity", backup_change, .action = BACKUP_NOTE_IDENTITY,
+		.target = { .id = 11, .revision = 12, .identity = "identity" });
+	GOLDEN("action-expect-restore", backup_change, .action = BACKUP_EXPECT_RESTORE);
+	GOLDEN("action-begin-drill", backup_change, .action = BACKUP_BEGIN_DRILL);
+	GOLDEN("action-start-afresh", backup_change, .action = BACKUP_START_AFRESH);
+	GOLDEN("action-note-search", backup_change, .action = BACKUP_NOTE_SEARCH,
+		.target = { .id = 11, .revision = 12, .history = "history" }, .stage_epoch = 13);
+	/* test_backup_records() has the other three. domctl sends the whole stored target with these. */
+	GOLDEN("remove-stored-target", backup_change, .action = BACKUP_REMOVE_TARGET, .target = { TARGET });
+	GOLDEN("schedule-stored-target", backup_change, .action = BACKUP_SET_SCHEDULE, .target = { TARGET });
+	GOLDEN("create-in-stored-target", backup_change, .action = BACKUP_CREATE, .target = { TARGET });
+}
 
 static void test_backup_records(void **state)
 {
@@ -810,6 +860,7 @@ int main(void)
 		cmocka_unit_test(test_map_with_inventory),
 		cmocka_unit_test(test_map_with_forgotten_rebinds),
 		cmocka_unit_test(test_changes),
+		cmocka_unit_test(test_backup_actions),
 		cmocka_unit_test(test_backup_records),
 		cmocka_unit_test(test_restore_records),
 		cmocka_unit_test(test_erasure_records),
