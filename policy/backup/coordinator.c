@@ -463,14 +463,16 @@ static bool decide_run(struct backup_coordinator *coordinator, const struct clus
 	struct backup_change *step)
 {
 	const struct backup_run *run = &map->backup.run;
+	const struct backup_stage_id stage = { run->id, run->stage_epoch };
 	struct survey survey = { .progress = run->committed };
+	struct backup_fail failure = { .stage = stage };
 	struct text cause;
 
 	if (coordinator->stage_epoch != run->stage_epoch) {
 		coordinator->stage_epoch = run->stage_epoch;
 		coordinator->stage_us = coordinator->progress_us = coordinator->unknown_us = clock.now_us;
 	}
-	text_init(&cause, step->cause, sizeof(step->cause));
+	text_init(&cause, failure.cause, sizeof(failure.cause));
 	for (uint32_t i = 0; run->stage != BACKUP_COMMIT && i < map->backup.stream_count; i++) {
 		if (map->backup.streams[i].role != BACKUP_ROLE_NONE)
 			survey_stream(coordinator, map, &map->backup.streams[i], &survey, &cause);
@@ -486,27 +488,30 @@ static bool decide_run(struct backup_coordinator *coordinator, const struct clus
 	const bool done = survey.waiting_stream == NULL;
 	struct bytes failed = list_failed(coordinator, map, survey.failed_target, clock, &cause);
 
-	step->run = run->id;
-	step->stage_epoch = run->stage_epoch;
 	if (cause.size > 0) {
 		step->action = BACKUP_FAIL;
 	} else if (survey.piece_lost) {
 		step->action = BACKUP_RESCAN;
+		step->rescan.stage = stage;
 	} else if (done && run->stage == BACKUP_SCAN && binding_handover(map) == NULL) {
 		const uint64_t announced = (clock.wall_us + clock.notice_us) << BACKUP_VERSION_SHIFT;
 
 		step->action = BACKUP_BEGIN_SEAL;
-		step->cut = announced > survey.highest ? announced : survey.highest;
+		step->begin_seal.stage = stage;
+		step->begin_seal.cut = announced > survey.highest ? announced : survey.highest;
 	} else if (done && run->stage == BACKUP_SEAL) {
 		step->action = BACKUP_BEGIN_COMMIT;
+		step->begin_commit.stage = stage;
 	} else if (has_stalled(coordinator, map, &survey, clock)) {
 		step->action = BACKUP_FAIL;
 		describe_stall(&cause, map, &survey, clock.now_us - coordinator->progress_us);
 		if (!done)
 			failed = list_failed(coordinator, map, survey.waiting_stream->target, clock, &cause);
 	}
-	if (step->action == BACKUP_FAIL && map_feature(map, FEATURE_LOCAL_RESTORE))
-		step->policies = failed;
+	if (map_feature(map, FEATURE_LOCAL_RESTORE))
+		failure.policies = failed;
+	if (step->action == BACKUP_FAIL)
+		step->fail = failure;
 	return step->action != 0;
 }
 
@@ -524,8 +529,7 @@ static bool decide_gap(
 			if (entry == NULL || !entry->gap || !backup_gap_is_news(&map->backup, stream, entry->base))
 				continue;
 			step->action = BACKUP_NOTE_GAP;
-			step->stream = stream->id;
-			step->run = entry->base;
+			step->note_gap = (struct backup_note_gap){ .stream = stream->id, .base = entry->base };
 			return true;
 		}
 	}
@@ -558,8 +562,8 @@ static bool decide_schedule(const struct cluster_map *map, uint64_t wall_us, str
 			continue;
 		earliest_us = backup_schedule_due_us(target, wall_us);
 		step->action = BACKUP_START_SCHEDULED;
-		step->target.id = target->id;
-		step->target.scheduled_us = target->scheduled_us;
+		step->start_scheduled.target = target->id;
+		step->start_scheduled.scheduled_us = target->scheduled_us;
 	}
 	return step->action != 0;
 }
@@ -596,7 +600,7 @@ static bool decide_repair(const struct backup_coordinator *coordinator, const st
 	if (chosen == NULL || repair_is_paused(&map->backup, clock.wall_us))
 		return false;
 	step->action = BACKUP_START_REPAIR;
-	step->target.id = chosen->target;
+	step->start_repair.target = chosen->target;
 	return true;
 }
 

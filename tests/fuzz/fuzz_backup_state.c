@@ -51,7 +51,7 @@ static void fuzz_change(struct bytes input, uint8_t kind)
 	change.backup = input;
 	if (!backup_change_unwrap(&change, &backup))
 		return;
-	void *storage = malloc(sizeof(struct backup_change_bytes) + backup.inheritance.size);
+	void *storage = malloc(backup_change_storage_size(&backup));
 
 	backup_change_wrap_large(&backup, storage, &change);
 	assert(change.kind == kind);

@@ -81,11 +81,11 @@ static void fill_backup(struct change *change, struct step step)
 {
 	static struct backup_change_bytes storage;
 	const struct backup_state *state = &map->backup;
-	struct backup_change backup = { .action = 1 + step.a % BACKUP_ACTION_LAST,
-		.target = { .name = { (char)('m' + step.b % 2) },
-			.url = "file:///m",
-			.place = { "eu/ie" },
-			.archive = true },
+	const enum backup_action action = 1 + step.a % BACKUP_ACTION_LAST;
+	struct backup_slots slots = { .target = { .name = { (char)('m' + step.b % 2) },
+					      .url = "file:///m",
+					      .place = { "eu/ie" },
+					      .archive = true },
 		.full = step.c % 2,
 		.run = state->run.id,
 		.stage_epoch = state->run.stage_epoch,
@@ -94,13 +94,17 @@ static void fill_backup(struct change *change, struct step step)
 		.cause = "cause" };
 
 	if (step.b % 2) {
-		snprintf(backup.target.url, sizeof(backup.target.url), "file:///n");
-		backup.target.place = (struct place){ "us/va" };
+		snprintf(slots.target.url, sizeof(slots.target.url), "file:///n");
+		slots.target.place = (struct place){ "us/va" };
 	}
-	if (backup.action == BACKUP_CREATE && step.b == 0)
-		backup.target.name[0] = '\0';
-	else if (backup.action != BACKUP_ADD_TARGET && state->target_count > 0)
-		backup.target = state->targets[step.b % state->target_count];
+	if (action == BACKUP_CREATE && step.b == 0)
+		slots.target.name[0] = '\0';
+	else if (action != BACKUP_ADD_TARGET && state->target_count > 0)
+		slots.target = state->targets[step.b % state->target_count];
+	struct backup_change backup = backup_change_from_slots(action, &slots);
+
+	if (action == BACKUP_NOTE_IDENTITY)
+		memcpy(backup.note_identity.identity, slots.target.identity, BACKUP_IDENTITY_SIZE);
 	backup_change_wrap(&backup, &storage, change);
 }
 

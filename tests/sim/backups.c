@@ -46,10 +46,11 @@ struct backup_store *backups_open_store(
 }
 
 /* As domctl does. Nodes outside the target's place get the other keys from their peers. */
-static void install_keys(struct world *world, const struct sim_target *target, const struct backup_target *added)
+static void install_keys(
+	struct world *world, const struct sim_target *target, const struct backup_add_target *added, uint64_t revision)
 {
 	struct backup_secrets secrets = {
-		.revision = added->revision + 1, .epoch = world_newest_map(world)->epoch, .catalog = target->catalog
+		.revision = revision, .epoch = world_newest_map(world)->epoch, .catalog = target->catalog
 	};
 	struct backup_error error;
 
@@ -80,20 +81,20 @@ static enum status submit(struct world *world, const struct backup_change *backu
 
 static void add_target(struct world *world, struct sim_target *target, const char *name, const char *place)
 {
-	struct backup_change add = { .action = BACKUP_ADD_TARGET, .target.archive = true };
+	struct backup_change add = { .action = BACKUP_ADD_TARGET, .add_target.archive = true };
 	const char *why;
 
 	*target = (struct sim_target){ .name = name,
 		.master = backup_key_master(bytes_text(name), (uint8_t[BACKUP_TARGET_SALT_SIZE]){ 0 }),
 		.memory = { .fault = inject_fault, .fault_arg = target } };
 	target->catalog = backup_key_catalog(&target->master);
-	backup_key_fingerprint(&target->catalog, add.target.fingerprint);
-	snprintf(add.target.name, sizeof(add.target.name), "%s", name);
-	snprintf(add.target.url, sizeof(add.target.url), URL_PREFIX "%s", name);
-	if (!place_parse(place, &add.target.place, &why) || submit(world, &add, true) != STATUS_OK)
+	backup_key_fingerprint(&target->catalog, add.add_target.fingerprint);
+	snprintf(add.add_target.name, sizeof(add.add_target.name), "%s", name);
+	snprintf(add.add_target.url, sizeof(add.add_target.url), URL_PREFIX "%s", name);
+	if (!place_parse(place, &add.add_target.place, &why) || submit(world, &add, true) != STATUS_OK)
 		world_fail(world, "cannot add target %s: %s", name, found_detail());
 	else
-		install_keys(world, target, &add.target);
+		install_keys(world, target, &add.add_target, 1);
 }
 
 void backups_add_again(struct world *world, unsigned number)
@@ -101,29 +102,30 @@ void backups_add_again(struct world *world, unsigned number)
 	const struct sim_target *target = &world->backups->targets[number];
 	const struct backup_target *listed = backup_target_by_name(&world_newest_map(world)->backup, target->name);
 	struct backup_change add = { .action = BACKUP_ADD_TARGET,
-		.target = listed != NULL ? *listed : target->removed };
+		.add_target = backup_addition_of(listed != NULL ? listed : &target->removed) };
+	const uint64_t revision = listed != NULL ? listed->revision + 1 : 1;
 
-	add.target.identity[0] = 1;
-	add.target.times_readded = listed != NULL;
+	add.add_target.identity[0] = 1;
+	add.add_target.resend_records = listed != NULL;
 	if (submit(world, &add, true) != STATUS_OK)
 		world_fail(world, "cannot add target %s again: %s", target->name, found_detail());
 	else
-		install_keys(world, target, &add.target);
+		install_keys(world, target, &add.add_target, revision);
 }
 
 void backups_change_target(struct world *world, unsigned number, uint8_t action)
 {
 	struct sim_target *target = &world->backups->targets[number];
 	const struct backup_target *listed = backup_target_by_name(&world_newest_map(world)->backup, target->name);
-	struct backup_change change = { .action = action };
+	struct backup_slots slots = { 0 };
 
-	if (listed != NULL) {
+	if (listed != NULL)
 		target->removed = *listed;
-		target->removed.revision = 0;
-	}
-	memcpy(change.target.name, target->removed.name, sizeof(change.target.name));
+	memcpy(slots.target.name, target->removed.name, sizeof(slots.target.name));
+	const struct backup_change change = backup_change_from_slots(action, &slots);
+
 	if (submit(world, &change, true) != STATUS_OK)
-		world_fail(world, "cannot change target %s: %s", change.target.name, found_detail());
+		world_fail(world, "cannot change target %s: %s", slots.target.name, found_detail());
 }
 
 bool backups_begin(struct world *world)
@@ -147,9 +149,9 @@ void backups_free(struct sim_backups *backups)
 
 static struct backup_change creation(const struct world *world, unsigned target, bool full, uint64_t rate)
 {
-	struct backup_change create = { .action = BACKUP_CREATE, .full = full, .rate = rate };
+	struct backup_change create = { .action = BACKUP_CREATE, .create = { .full = full, .rate = rate } };
 
-	snprintf(create.target.name, sizeof(create.target.name), "%s", world->backups->targets[target].name);
+	snprintf(create.create.name, sizeof(create.create.name), "%s", world->backups->targets[target].name);
 	return create;
 }
 
@@ -206,7 +208,7 @@ static void request_abroad(struct world *world, bool full, uint64_t rate)
 	pack_u64(&packer, prng_below(&current->prng, 4) != 0 && map_policy_by_name(map, "world") != NULL
 				  ? map_policy_by_name(map, "world")->id
 				  : map->policies[prng_below(&current->prng, map->policy_count)].id);
-	create.policies = pack_result(&packer);
+	create.create.policies = pack_result(&packer);
 	(void)submit(world, &create, false);
 }
 

@@ -475,7 +475,7 @@ static void apply_late_policy(struct world *world, bool placeable)
 static void play_held(struct world *world)
 {
 	struct backup_change adoption = { .action = BACKUP_ADD_ANCESTORS,
-		.ancestors = { .count = 1, .at = { { .cluster = "old" } } } };
+		.add_ancestors.ancestors = { .count = 1, .at = { { .cluster = "old" } } } };
 	struct backup_change_bytes storage;
 	struct change change;
 	uint32_t count;

@@ -141,11 +141,13 @@ static int wait_for_end(struct session *session, uint64_t id, struct waiting *wa
 static int read_request(const struct session *session, struct backup_change *backup, struct packer *policies)
 {
 	const struct invocation *invocation = session->invocation;
-	const char *target = flag_text(invocation, "target");
-	int code = backup_rate_flag(invocation, &backup->rate);
+	const char *name = flag_text(invocation, "target");
+	struct backup_target target = { 0 };
+	uint64_t rate = 0;
+	int code = backup_rate_flag(invocation, &rate);
 
-	if (code == EXIT_OK && target != NULL)
-		code = backup_find_target(session, target, &backup->target);
+	if (code == EXIT_OK && name != NULL)
+		code = backup_find_target(session, name, &target);
 	for (int at = -1; code == EXIT_OK && (at = flag_next(invocation, "policy", at)) >= 0;) {
 		const struct policy *policy = session_policy(session, invocation->given[at].value);
 
@@ -153,8 +155,10 @@ static int read_request(const struct session *session, struct backup_change *bac
 			return EXIT_NOT_FOUND;
 		pack_u64(policies, policy->id);
 	}
-	backup->policies = pack_result(policies);
-	backup->full = flag_given(invocation, "full");
+	*backup = backup_change_naming(BACKUP_CREATE, &target);
+	backup->create.rate = rate;
+	backup->create.policies = pack_result(policies);
+	backup->create.full = flag_given(invocation, "full");
 	return code;
 }
 
@@ -242,7 +246,7 @@ static int check_named_policies(const struct session *session, struct bytes name
 }
 
 /* Waits for the backup and for those that take over from it. Only the last one can be complete. */
-static int follow(struct session *session, const struct backup_change *backup, uint64_t first, struct waiting *waiting)
+static int follow(struct session *session, const struct backup_create *backup, uint64_t first, struct waiting *waiting)
 {
 	int failure = EXIT_OK;
 
@@ -312,12 +316,12 @@ static int create(struct session *session, const struct backup_change *backup)
 		code = session_refresh_upto(session, answer.epoch);
 	if (code != EXIT_OK)
 		return code;
-	return wait ? follow(session, backup, answer.id, &waiting) : report_backup(session, answer.id);
+	return wait ? follow(session, &backup->create, answer.id, &waiting) : report_backup(session, answer.id);
 }
 
 int run_backup_create(const struct invocation *invocation)
 {
-	struct backup_change backup = { .action = BACKUP_CREATE };
+	struct backup_change backup;
 	uint8_t ids[GIVEN_MAX * sizeof(uint64_t)];
 	struct packer policies;
 	struct session session;
@@ -342,7 +346,7 @@ int run_backup_cancel(const struct invocation *invocation)
 		code = fail(invocation, "DOM-M001", "nothing was cancelled", "see `domctl backup status`",
 			"no backup is running");
 	if (code == EXIT_OK) {
-		backup.run = session.map->backup.run.id;
+		backup.cancel.run = session.map->backup.run.id;
 		code = backup_submit_and_report(&session, &backup, "backup cancel", "the backup was not cancelled");
 	}
 	session_close(&session);

@@ -207,10 +207,10 @@ static int finish(struct rotation *rotation, uint64_t epoch)
 static struct backup_change change_of(const struct backup_target *target)
 {
 	struct backup_change change = { .action = BACKUP_ROTATE_KEY,
-		.target = { .id = target->id, .revision = target->revision } };
+		.rotate_key = { .target = target->id, .revision = target->revision } };
 
-	memcpy(change.target.name, target->name, sizeof(target->name));
-	memcpy(change.target.fingerprint, target->fingerprint, sizeof(target->fingerprint));
+	memcpy(change.rotate_key.name, target->name, sizeof(target->name));
+	memcpy(change.rotate_key.fingerprint, target->fingerprint, sizeof(target->fingerprint));
 	return change;
 }
 

@@ -31,7 +31,7 @@ static int copy_argument(
 }
 
 /* A registered region may be given by its name. */
-static int read_target(const struct session *session, struct backup_target *target)
+static int read_target(const struct session *session, struct backup_add_target *target)
 {
 	const struct invocation *invocation = session->invocation;
 	const char *place = flag_text(invocation, "place"), *archive = flag_text(invocation, "archive");
@@ -58,14 +58,14 @@ static int add_target(struct session *session)
 	const struct target_secrets secrets = { .key_file = flag_text(invocation, "key-file"),
 		.credentials_file = flag_text(invocation, "credentials-file"),
 		.node_credentials = flag_given(invocation, "node-credentials") };
-	int code = read_target(session, &backup.target);
+	int code = read_target(session, &backup.add_target);
 
 	/* The store may be an older copy of itself. `cluster up` repeats additions as a routine, and does not ask. */
-	backup.target.times_readded = backup_target_by_name(&session->map->backup, backup.target.name) != NULL;
+	backup.add_target.resend_records = backup_target_by_name(&session->map->backup, backup.add_target.name) != NULL;
 	if (code == EXIT_OK)
 		code = backup_check_with_meta(session, &backup, "the target was not added");
 	if (code == EXIT_OK && !invocation->dry_run)
-		code = backup_distribute_keys(session, &backup.target, &secrets);
+		code = backup_distribute_keys(session, &backup.add_target, &secrets);
 	if (code == EXIT_OK)
 		code = backup_submit_and_report(session, &backup, "backup target add", "the target was not added");
 	return code;
@@ -73,15 +73,17 @@ static int add_target(struct session *session)
 
 static int remove_target(struct session *session)
 {
-	struct backup_change backup = { .action = BACKUP_REMOVE_TARGET };
+	struct backup_target target = { 0 };
 	const char *name = session->invocation->arguments[1];
 	const struct absent_target *absent = inventory_target_by_name(session->map, name);
-	const int code = absent != NULL ? EXIT_OK : backup_find_target(session, name, &backup.target);
+	const int code = absent != NULL ? EXIT_OK : backup_find_target(session, name, &target);
 
 	if (absent != NULL)
-		memcpy(backup.target.name, absent->name, sizeof(absent->name));
+		memcpy(target.name, absent->name, sizeof(absent->name));
 	if (code != EXIT_OK)
 		return code;
+	const struct backup_change backup = backup_change_naming(BACKUP_REMOVE_TARGET, &target);
+
 	return backup_submit_and_report(session, &backup, "backup target remove", "the target was not removed");
 }
 
@@ -94,7 +96,7 @@ static int forget_target(struct session *session)
 	for (const struct removed_target *at = removed->at; at < removed->at + removed->count; at++) {
 		if (at->removed_us == 0 || strcmp(at->name, name) != 0)
 			continue;
-		memcpy(backup.target.name, at->name, sizeof(at->name));
+		memcpy(backup.forget_target.name, at->name, sizeof(at->name));
 		return backup_submit_and_report(session, &backup, "backup target forget", failure);
 	}
 	return fail(session->invocation, "DOM-M001", failure, "`domctl backup target list` names the removed targets",
@@ -282,7 +284,7 @@ static int read_schedule(const struct invocation *invocation, struct backup_sche
 
 int run_backup_schedule(const struct invocation *invocation)
 {
-	struct backup_change backup = { .action = BACKUP_SET_SCHEDULE };
+	struct backup_target target;
 	struct session session;
 	bool given = false;
 
@@ -295,11 +297,14 @@ int run_backup_schedule(const struct invocation *invocation)
 	int code = session_open_with_map(&session, invocation, AS_ADMIN);
 
 	if (code == EXIT_OK)
-		code = backup_find_target(&session, invocation->arguments[0], &backup.target);
+		code = backup_find_target(&session, invocation->arguments[0], &target);
 	if (code == EXIT_OK)
-		code = read_schedule(invocation, &backup.target.schedule);
-	if (code == EXIT_OK)
+		code = read_schedule(invocation, &target.schedule);
+	if (code == EXIT_OK) {
+		const struct backup_change backup = backup_change_naming(BACKUP_SET_SCHEDULE, &target);
+
 		code = backup_submit_and_report(&session, &backup, "backup schedule", "the schedule was not changed");
+	}
 	session_close(&session);
 	return code;
 }

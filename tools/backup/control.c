@@ -7,6 +7,12 @@
 #include "tools/cli/backup_warnings.h"
 #include "tools/cli/errors.h"
 
+struct backup_change backup_change_naming(enum backup_action action, const struct backup_target *target)
+{
+	assert(action == BACKUP_REMOVE_TARGET || action == BACKUP_SET_SCHEDULE || action == BACKUP_CREATE);
+	return backup_change_from_slots(action, &(struct backup_slots){ .target = *target });
+}
+
 int backup_submit(
 	struct session *session, const struct backup_change *backup, const char *failure, struct change_answer *answer)
 {
@@ -16,7 +22,7 @@ int backup_submit(
 		return fail(session->invocation, "DOM-P005", failure,
 			"upgrade every node, then run `domctl cluster upgrade finalize`",
 			"backups require feature level 2");
-	void *storage = malloc(sizeof(struct backup_change_bytes) + backup->inheritance.size);
+	void *storage = malloc(backup_change_storage_size(backup));
 
 	if (storage == NULL)
 		abort();

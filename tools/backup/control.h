@@ -6,6 +6,9 @@
 #include "policy/backup/change.h"
 #include "tools/cli/session.h"
 
+/* A change that names `target`. As in every release, the rest of the target goes into the unused slots: a command that
+ * is repeated with another version of domctl must encode the same change. */
+struct backup_change backup_change_naming(enum backup_action action, const struct backup_target *target);
 int backup_submit(
 	struct session *session, const struct backup_change *backup, const char *failure, struct change_answer *answer);
 /* A dry run of the change, so that nothing is sent to the nodes or the target for one that meta would refuse. */

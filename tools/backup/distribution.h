@@ -20,10 +20,11 @@ struct distribution {
 	uint32_t first_rank;			     /* The first node in `order` that answers. */
 	struct policy *absent; /* Policies that the target's backups have and the cluster lacks. */
 	uint32_t absent_count;
-	bool is_temporary; /* The target is a directory in /tmp or /var/tmp. */
-	bool must_exist;   /* An empty target is refused. */
-	bool was_used;	   /* The target is not empty. */
-	bool is_shared;	   /* It has backups of another cluster. */
+	uint64_t ownership_digest; /* Of the key ownership for which the history of a used target was found. */
+	bool is_temporary;	   /* The target is a directory in /tmp or /var/tmp. */
+	bool must_exist;	   /* An empty target is refused. */
+	bool was_used;		   /* The target is not empty. */
+	bool is_shared;		   /* It has backups of another cluster. */
 };
 
 /* Names the target in the secrets, and orders the nodes of the session's map. Repeat it after a refresh of the map. */

@@ -384,9 +384,9 @@ static bool is_covered(const struct distribution *distribution, const struct bac
 static int remove_covered(struct distribution *distribution, const struct backup_target *old)
 {
 	struct session *session = distribution->session;
+	const struct backup_change removal = backup_change_naming(BACKUP_REMOVE_TARGET, old);
 	struct change_answer answer;
-	int code = backup_submit(session, &(struct backup_change){ .action = BACKUP_REMOVE_TARGET, .target = *old },
-		distribution->failure, &answer);
+	int code = backup_submit(session, &removal, distribution->failure, &answer);
 
 	if (code == EXIT_OK)
 		code = session_refresh_upto(session, answer.epoch);
@@ -398,11 +398,12 @@ static int remove_covered(struct distribution *distribution, const struct backup
 	return distribution_begin(distribution);
 }
 
-static void take_history(struct backup_target *target, const json_t *result)
+static void take_history(struct distribution *distribution, const json_t *result)
 {
+	struct backup_target *target = distribution->target;
 	size_t size = 0;
 
-	target->revision = field_u64(result, "ownership");
+	distribution->ownership_digest = field_u64(result, "ownership");
 	if (!hex_decode(target->history, sizeof(target->history), bytes_text(field_text(result, "history")), &size) ||
 		size != sizeof(target->history))
 		memset(target->history, UINT8_MAX, sizeof(target->history));
@@ -416,7 +417,7 @@ int distribution_claim(struct distribution *distribution, uint8_t identity[BACKU
 	finish_probe(&call, identity);
 	take_absent_policies(distribution, json_object_get(call.result, "policies"));
 	if (distribution->was_used)
-		take_history(distribution->target, call.result);
+		take_history(distribution, call.result);
 	if (!distribution->session->invocation->quiet)
 		versioning_print_findings(distribution->target, json_object_get(call.result, "versioning"));
 	distribution->is_shared = json_is_true(json_object_get(call.result, "shared"));
@@ -665,15 +666,21 @@ static int read_secrets(struct distribution *distribution, const struct target_s
 	return code == EXIT_OK ? read_credentials(distribution, &url, secrets) : code;
 }
 
-int backup_distribute_keys(struct session *session, struct backup_target *target, const struct target_secrets *secrets)
+int backup_distribute_keys(
+	struct session *session, struct backup_add_target *addition, const struct target_secrets *secrets)
 {
+	struct backup_target target = backup_addition_target(addition);
 	struct distribution distribution = {
-		.session = session, .target = target, .failure = "the target was not added"
+		.session = session, .target = &target, .failure = "the target was not added"
 	};
 	int code = read_secrets(&distribution, secrets);
 
 	if (code == EXIT_OK)
 		code = distribute(&distribution);
+	memcpy(addition->fingerprint, target.fingerprint, sizeof(target.fingerprint));
+	memcpy(addition->identity, target.identity, sizeof(target.identity));
+	memcpy(addition->history, target.history, sizeof(target.history));
+	addition->ownership_digest = distribution.ownership_digest;
 	distribution_end(&distribution);
 	return code;
 }

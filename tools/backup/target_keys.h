@@ -2,7 +2,7 @@
 #ifndef DOMICILE_TOOLS_BACKUP_TARGET_KEYS_H
 #define DOMICILE_TOOLS_BACKUP_TARGET_KEYS_H
 
-#include "policy/map/backup.h"
+#include "policy/backup/change.h"
 #include "tools/cli/session.h"
 
 struct target_secrets {
@@ -12,13 +12,14 @@ struct target_secrets {
 	bool must_exist; /* It is added for a restore, so an empty one is refused. */
 };
 
-/* These return an exit code, and have printed the error if it is not 0. `target` has its name, URL and place. */
+/* These return an exit code, and have printed the error if it is not 0. The target has its name, URL and place. */
 
-/* Call it before the map change. It sets the target's fingerprint, identity and history. It checks the URL, creates or
- * checks the target's identity object through the nodes, and refuses a key that differs from the one in the target or
- * the map. It never creates a target that a predecessor had. If the URL of a blank target now leads to another one,
- * it removes the blank one from the map. */
-int backup_distribute_keys(struct session *session, struct backup_target *target, const struct target_secrets *secrets);
+/* Call it before the map change. It sets the addition's fingerprint, identity, history and ownership digest. It checks
+ * the URL, creates or checks the target's identity object through the nodes, and refuses a key that differs from the
+ * one in the target or the map. It never creates a target that a predecessor had. If the URL of a blank target now
+ * leads to another one, it removes the blank one from the map. */
+int backup_distribute_keys(
+	struct session *session, struct backup_add_target *addition, const struct target_secrets *secrets);
 /* Changes nothing. Reads the files and, if the map has the target, checks that the key is its key. */
 int backup_check_keys(
 	struct session *session, const struct backup_target *target, const struct target_secrets *secrets);

@@ -286,7 +286,7 @@ static int give_up_policy(struct session *session, const char *name)
 	if (policy == NULL || !policy->unrestored)
 		return fail(session->invocation, "DOM-M001", failure, "`domctl status` lists those that are",
 			"no policy '%s' is waiting to be restored", name);
-	memcpy(change.unrestored, policy->name, sizeof(policy->name));
+	memcpy(change.give_up_policy.name, policy->name, sizeof(policy->name));
 	const int code = backup_submit(session, &change, failure, &answer);
 
 	return code == EXIT_OK ? session_report_change(session, "restore cancel", &answer) : code;

@@ -255,18 +255,19 @@ int restore_choose_history(
 
 int restore_record_history(struct restore_plan *plan)
 {
-	struct backup_change change = { .action = BACKUP_ADD_ANCESTORS, .ancestors = plan->ancestors };
-	const struct ancestor *found = lineage_find(&change.ancestors, plan->source_cluster);
+	struct backup_change change = { .action = BACKUP_ADD_ANCESTORS, .add_ancestors.ancestors = plan->ancestors };
+	struct lineage *ancestors = &change.add_ancestors.ancestors;
+	const struct ancestor *found = lineage_find(ancestors, plan->source_cluster);
 	struct change_answer answer;
 
-	if (change.ancestors.count == 0)
+	if (ancestors->count == 0)
 		return EXIT_OK;
 	for (uint32_t i = 0; found != NULL && i < plan->part_count; i++)
 		if (plan->parts[i].source.version > found->version)
-			change.ancestors.at[found - change.ancestors.at].version = plan->parts[i].source.version;
+			ancestors->at[found - ancestors->at].version = plan->parts[i].source.version;
 	struct owned_bytes inheritance = restore_inheritance_of(plan);
 
-	change.inheritance = owned(&inheritance);
+	change.add_ancestors.inheritance = owned(&inheritance);
 	const int code = backup_submit(&plan->session, &change, "cannot record the backup's cluster", &answer);
 
 	free(inheritance.data);

@@ -50,15 +50,16 @@ static struct cluster_map *map_after_adoption(const struct restore_plan *plan, c
 	struct cluster_map *map =
 		cluster_map_init(restore_must(calloc(1, cluster_map_size(&map_limits_default))), &map_limits_default);
 	struct owned_bytes inheritance = restore_encode_inheritance(predecessor, false);
-	struct backup_change adoption = { .action = BACKUP_ADD_ANCESTORS, .inheritance = owned(&inheritance) };
-	void *storage = restore_must(malloc(sizeof(struct backup_change_bytes) + inheritance.size));
+	struct backup_change adoption = { .action = BACKUP_ADD_ANCESTORS,
+		.add_ancestors = { .ancestors.count = 1, .inheritance = owned(&inheritance) } };
+	void *storage = restore_must(malloc(backup_change_storage_size(&adoption)));
 	const bool copied = cluster_map_copy(plan->session.map, map);
 	struct meta_result result;
 	struct change change;
 
 	assert(copied);
 	map->feature_level = map_feature(map, FEATURE_INVENTORY) ? map->feature_level : FEATURE_INVENTORY;
-	memcpy(adoption.ancestors.at[adoption.ancestors.count++].cluster, predecessor->cluster, LINEAGE_ID_SIZE);
+	memcpy(adoption.add_ancestors.ancestors.at[0].cluster, predecessor->cluster, LINEAGE_ID_SIZE);
 	backup_change_wrap_large(&adoption, storage, &change);
 	meta_apply(map, &change, &result); /* The real change reports a refusal. */
 	free(storage);

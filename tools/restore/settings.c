@@ -384,7 +384,6 @@ int restore_apply_schedules(struct restore_plan *plan)
 		const struct backup_target *old = &then->backup.targets[i];
 		const struct backup_target *target = same_store(&plan->session.map->backup, old);
 		const char *obstacle = schedule_obstacle(plan, target);
-		struct backup_change change = { .action = BACKUP_SET_SCHEDULE };
 		struct change_answer answer;
 
 		if (same_schedule(&old->schedule, &(struct backup_schedule){ 0 }) ||
@@ -396,11 +395,12 @@ int restore_apply_schedules(struct restore_plan *plan)
 					old->name, obstacle);
 			continue;
 		}
-		change.target = *target;
-		change.target.schedule = old->schedule;
+		struct backup_change change = backup_change_naming(BACKUP_SET_SCHEDULE, target);
+
+		change.set_schedule.schedule = old->schedule;
 		code = backup_submit(&plan->session, &change, "the schedule was not restored", &answer);
 		if (code == EXIT_OK)
-			report(plan, "the schedule of target %s", change.target.name);
+			report(plan, "the schedule of target %s", change.set_schedule.name);
 	}
 	return code;
 }

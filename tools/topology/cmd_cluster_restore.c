@@ -292,19 +292,20 @@ static void start_schedules(struct recovery *recovery)
 	struct session *session = &recovery->up.session;
 
 	for (uint32_t i = 0; i < session->map->backup.target_count; i++) {
-		struct backup_change change = { BACKUP_SET_SCHEDULE, .target = session->map->backup.targets[i] };
-		const struct backup_schedule *schedule = former_schedule(recovery, &change.target);
+		const struct backup_target *target = &session->map->backup.targets[i];
+		struct backup_change change = backup_change_naming(BACKUP_SET_SCHEDULE, target);
+		const struct backup_schedule *schedule = former_schedule(recovery, target);
 		struct change_answer answer;
 
-		if (change.target.read_only || change.target.schedule.every_s != 0 || change.target.scheduled_us != 0 ||
+		if (target->read_only || target->schedule.every_s != 0 || target->scheduled_us != 0 ||
 			schedule == NULL || schedule->every_s == 0)
 			continue;
-		change.target.schedule = *schedule;
+		change.set_schedule.schedule = *schedule;
 		if (backup_submit(session, &change, "the schedule was not restored", &answer) != EXIT_OK)
 			recovery_keep_failure(recovery);
 		else
-			deployment_progress(
-				recovery->up.deployment, "restored the schedule of target %s", change.target.name);
+			deployment_progress(recovery->up.deployment, "restored the schedule of target %s",
+				change.set_schedule.name);
 	}
 }
 

@@ -358,8 +358,7 @@ static bool adopt_successor(struct recovery *recovery, const char *history)
 	if (recovery->failure.error != NULL)
 		return false;
 	const struct backup_change change = { .action = BACKUP_ADD_ANCESTORS,
-		.ancestors = recovery->survey.ancestors,
-		.inheritance = owned(&recovery->survey.inheritance) };
+		.add_ancestors = { recovery->survey.ancestors, owned(&recovery->survey.inheritance) } };
 
 	if (backup_submit(session, &change, "cannot record the backup's cluster", &answer) == EXIT_OK &&
 		session_refresh_upto(session, answer.epoch) == EXIT_OK)

@@ -34,11 +34,10 @@ static const struct backup_target *active_target(const struct up *up, const stru
 static struct backup_change addition_of(const struct up *up, const struct backup_target *wanted)
 {
 	const struct backup_target *active = active_target(up, wanted);
-	struct backup_change change = { .action = BACKUP_ADD_TARGET, .target = *wanted };
+	struct backup_change change = { .action = BACKUP_ADD_TARGET, .add_target = backup_addition_of(wanted) };
 
-	change.target.schedule = (struct backup_schedule){ 0 };
 	if (active != NULL)
-		memcpy(change.target.fingerprint, active->fingerprint, sizeof(active->fingerprint));
+		memcpy(change.add_target.fingerprint, active->fingerprint, sizeof(active->fingerprint));
 	return change;
 }
 
@@ -241,7 +240,7 @@ static int add_target(struct up *up, const struct file_target *wanted)
 	int code = backup_check_with_meta(&up->session, &change, failure);
 
 	if (code == EXIT_OK)
-		code = backup_distribute_keys(&up->session, &change.target, &secrets);
+		code = backup_distribute_keys(&up->session, &change.add_target, &secrets);
 	return code == EXIT_OK ? submit(up, &change, failure, &answer) : code;
 }
 
@@ -306,13 +305,13 @@ static int try_start_backup(struct up *up, const struct backup_change *backup, u
 
 static int take_first_backup(struct up *up, const struct backup_target *wanted)
 {
-	struct backup_change change = { .action = BACKUP_CREATE, .rate = wanted->schedule.rate };
+	struct backup_change change = { .action = BACKUP_CREATE, .create.rate = wanted->schedule.rate };
 	uint64_t ids[MAP_POLICIES_MAX], id = 0;
 	int code = EXIT_OK;
 
-	memcpy(change.target.name, wanted->name, sizeof(wanted->name));
+	memcpy(change.create.name, wanted->name, sizeof(wanted->name));
 	while (code == EXIT_OK && id == 0 &&
-		(change.policies = policies_without_backup(up, wanted, SERVING_POLICIES, ids)).size > 0) {
+		(change.create.policies = policies_without_backup(up, wanted, SERVING_POLICIES, ids)).size > 0) {
 		code = try_start_backup(up, &change, &id);
 		if (code == EXIT_OK && id == 0)
 			code = session_refresh(&up->session);
@@ -344,9 +343,9 @@ int up_schedules_apply(struct up *up)
 
 		if (active == NULL || schedule_equal(&active->schedule, &wanted->schedule))
 			continue;
-		struct backup_change change = { .action = BACKUP_SET_SCHEDULE, .target = *active };
+		struct backup_change change = backup_change_naming(BACKUP_SET_SCHEDULE, active);
 
-		change.target.schedule = wanted->schedule;
+		change.set_schedule.schedule = wanted->schedule;
 		code = submit(up, &change, "the schedule was not changed", &answer);
 	}
 	if (code == EXIT_OK && targets->count > 0 && deployment_is_verbose(up->deployment))

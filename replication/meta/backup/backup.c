@@ -93,24 +93,24 @@ static void start(struct cluster_map *map, const struct backup_run *run, struct 
 	begin_stage(map, BACKUP_SCAN, 0);
 }
 
-static bool create(struct cluster_map *map, const struct change *change, const struct backup_change *backup,
+static bool create(struct cluster_map *map, const struct change *change, const struct backup_create *request,
 	struct meta_result *result)
 {
 	struct backup_run run = { .trigger = BACKUP_BY_OPERATOR,
-		.all = backup->policies.size == 0,
-		.full = backup->full,
-		.rate = backup->rate,
+		.all = request->policies.size == 0,
+		.full = request->full,
+		.rate = request->rate,
 		.started_us = change->now_us };
 	struct backup_plan plan;
 
-	if (backup->target.name[0] != '\0') {
-		const struct backup_target *target = meta_backup_target(map, backup->target.name, result);
+	if (request->name[0] != '\0') {
+		const struct backup_target *target = meta_backup_target(map, request->name, result);
 
 		if (target == NULL || !meta_backup_check_writable(target, result))
 			return false;
 		run.target = target->id;
 	}
-	if (!check_idle(&map->backup, result) || !meta_backup_plan(map, &run, backup->policies, &plan, result))
+	if (!check_idle(&map->backup, result) || !meta_backup_plan(map, &run, request->policies, &plan, result))
 		return false;
 	if (!change->dry_run) {
 		map->restores->awaits_restore = false;
@@ -126,56 +126,75 @@ static bool refuse_stale(struct meta_result *result)
 		TEXTS("decide again from the current map"));
 }
 
-/* Nobody would see a refusal, so a scheduled backup that cannot be planned starts and fails. */
-static bool start_automatic(struct cluster_map *map, const struct change *change, const struct backup_change *backup,
-	struct meta_result *result)
+/* NULL if the target is gone, or if no automatic backup may start now. */
+static const struct backup_target *automatic_target(const struct cluster_map *map, uint64_t id)
 {
-	struct backup_state *state = &map->backup;
-	const struct backup_target *target = backup_target_find(state, backup->target.id);
-	const bool scheduled = backup->action == BACKUP_START_SCHEDULED;
+	return map->backup.run.id != 0 || map->restores->awaits_restore ? NULL : backup_target_find(&map->backup, id);
+}
+
+/* Nobody would see a refusal, so an automatic backup that cannot be planned starts and fails. */
+static void start_automatic(struct cluster_map *map, const struct backup_target *target, uint8_t trigger,
+	uint64_t now_us, struct meta_result *result)
+{
+	const struct backup_run run = {
+		.trigger = trigger, .target = target->id, .rate = target->schedule.rate, .started_us = now_us
+	};
 	struct meta_result planning = { 0 };
 	struct backup_plan plan;
 
-	if (target == NULL || state->run.id != 0 || map->restores->awaits_restore)
-		return refuse_stale(result);
-	if (scheduled ? target->schedule.every_s == 0 || target->scheduled_us != backup->target.scheduled_us
-		      : !backup_target_has_gap(state, target->id))
-		return refuse_stale(result);
-	if (change->dry_run)
-		return true;
-	const struct backup_run run = { .trigger = scheduled ? BACKUP_BY_SCHEDULE : BACKUP_BY_GAP,
-		.target = target->id,
-		.rate = target->schedule.rate,
-		.started_us = change->now_us };
-
-	if (scheduled)
-		state->targets[target - state->targets].scheduled_us = change->now_us;
 	start(map, &run, result);
 	if (meta_backup_plan(map, &run, bytes_of(NULL, 0), &plan, &planning))
 		meta_backup_enrol(map, &plan);
 	else
-		fail_by_flaw(state, &planning.flaw, change->now_us);
+		fail_by_flaw(&map->backup, &planning.flaw, now_us);
+}
+
+static bool start_scheduled(struct cluster_map *map, const struct change *change,
+	const struct backup_start_scheduled *step, struct meta_result *result)
+{
+	const struct backup_target *target = automatic_target(map, step->target);
+
+	if (target == NULL || target->schedule.every_s == 0 || target->scheduled_us != step->scheduled_us)
+		return refuse_stale(result);
+	if (change->dry_run)
+		return true;
+	map->backup.targets[target - map->backup.targets].scheduled_us = change->now_us;
+	start_automatic(map, target, BACKUP_BY_SCHEDULE, change->now_us, result);
 	return true;
 }
 
-static bool cancel(struct cluster_map *map, const struct change *change, uint64_t id, struct meta_result *result)
+static bool start_repair(struct cluster_map *map, const struct change *change, const struct backup_start_repair *step,
+	struct meta_result *result)
 {
-	if (id == 0 || id != map->backup.run.id)
+	const struct backup_target *target = automatic_target(map, step->target);
+
+	if (target == NULL || !backup_target_has_gap(&map->backup, target->id))
+		return refuse_stale(result);
+	if (!change->dry_run)
+		start_automatic(map, target, BACKUP_BY_GAP, change->now_us, result);
+	return true;
+}
+
+static bool cancel(struct cluster_map *map, const struct change *change, const struct backup_cancel *request,
+	struct meta_result *result)
+{
+	if (request->run == 0 || request->run != map->backup.run.id)
 		return meta_refuse(result, STATUS_CONFLICT, 0,
-			TEXTS("backup ", meta_number(id).text, " is not running"), TEXTS("see `domctl backup status`"));
+			TEXTS("backup ", meta_number(request->run).text, " is not running"),
+			TEXTS("see `domctl backup status`"));
 	if (!change->dry_run)
 		finish(&map->backup, BACKUP_CANCELLED, TEXTS(""), change->now_us);
 	return true;
 }
 
 /* An incremental backup that loses its chain becomes a full one. */
-static bool note_gap(struct cluster_map *map, const struct change *change, const struct backup_change *backup,
+static bool note_gap(struct cluster_map *map, const struct change *change, const struct backup_note_gap *step,
 	struct meta_result *result)
 {
-	for (uint32_t i = 0; backup->stream != 0 && i < map->backup.stream_count; i++) {
+	for (uint32_t i = 0; step->stream != 0 && i < map->backup.stream_count; i++) {
 		struct backup_stream *stream = &map->backup.streams[i];
 
-		if (stream->id != backup->stream || !backup_gap_is_news(&map->backup, stream, backup->run))
+		if (stream->id != step->stream || !backup_gap_is_news(&map->backup, stream, step->base))
 			continue;
 		if (change->dry_run)
 			return true;
@@ -189,23 +208,67 @@ static bool note_gap(struct cluster_map *map, const struct change *change, const
 	return refuse_stale(result);
 }
 
-static void note_manifest(struct backup_state *state, const struct backup_change *backup, uint64_t now_us)
+static bool is_current(const struct backup_state *state, struct backup_stage_id stage)
 {
-	state->run.committed |= target_bit(state, backup->target.id);
-	state->run.bytes += backup->bytes;
-	if (backup_targets_to_commit(state) == 0)
-		finish(state, BACKUP_COMPLETE, TEXTS(""), now_us);
+	return state->run.id != 0 && stage.run == state->run.id && stage.epoch == state->run.stage_epoch;
 }
 
-static void fail(struct backup_state *state, const struct backup_change *backup, uint64_t now_us)
+static bool begin_seal(struct cluster_map *map, const struct change *change, const struct backup_begin_seal *step,
+	struct meta_result *result)
+{
+	if (!is_current(&map->backup, step->stage) || map->backup.run.stage != BACKUP_SCAN || step->cut == 0)
+		return refuse_stale(result);
+	if (!change->dry_run)
+		begin_stage(map, BACKUP_SEAL, step->cut);
+	return true;
+}
+
+static bool begin_commit(struct cluster_map *map, const struct change *change, const struct backup_begin_commit *step,
+	struct meta_result *result)
+{
+	if (!is_current(&map->backup, step->stage) || map->backup.run.stage != BACKUP_SEAL)
+		return refuse_stale(result);
+	if (!change->dry_run)
+		begin_stage(map, BACKUP_COMMIT, map->backup.run.cut);
+	return true;
+}
+
+static bool rescan(struct cluster_map *map, const struct change *change, const struct backup_rescan *step,
+	struct meta_result *result)
+{
+	if (!is_current(&map->backup, step->stage) || map->backup.run.stage != BACKUP_SEAL)
+		return refuse_stale(result);
+	if (!change->dry_run)
+		begin_stage(map, BACKUP_SCAN, 0);
+	return true;
+}
+
+static bool note_manifest(struct cluster_map *map, const struct change *change, const struct backup_note_manifest *step,
+	struct meta_result *result)
+{
+	struct backup_state *state = &map->backup;
+
+	if (!is_current(state, step->stage) || state->run.stage != BACKUP_COMMIT ||
+		(backup_targets_to_commit(state) & target_bit(state, step->target)) == 0)
+		return refuse_stale(result);
+	if (change->dry_run)
+		return true;
+	state->run.committed |= target_bit(state, step->target);
+	state->run.bytes += step->bytes;
+	if (backup_targets_to_commit(state) == 0)
+		finish(state, BACKUP_COMPLETE, TEXTS(""), change->now_us);
+	return true;
+}
+
+static void fail_all(struct backup_state *state, const struct backup_fail *step, uint64_t now_us)
 {
 	for (uint32_t i = 0; i < state->stream_count; i++) {
 		struct backup_stream *stream = &state->streams[i];
 
-		if (stream->target == backup->target.id && stream->role != BACKUP_ROLE_NONE)
+		if (stream->target == step->damaged_target && stream->role != BACKUP_ROLE_NONE)
 			stream->gap = stream->base != 0;
 	}
-	finish(state, BACKUP_FAILED, TEXTS(backup->cause), now_us);
+	finish(state, BACKUP_FAILED, TEXTS(step->cause), now_us);
 }
 
 /* A restore rebuilds a directory from its homes, so a backup of some homes can do without it. */
@@ -220,22 +283,22 @@ static bool are_optional(const struct cluster_map *map, struct bytes policies)
 }
 
 /* BA15. The backup fails, so that no result claims more than was stored, and a new one takes its other policies. */
-static void fail_policies(struct cluster_map *map, const struct backup_change *backup, uint64_t now_us)
+static void fail_policies(struct cluster_map *map, const struct backup_fail *step, uint64_t now_us)
 {
 	struct backup_state *state = &map->backup;
 	struct backup_run rest = state->run;
 	struct backup_plan plan;
-	const bool has_rest = meta_backup_plan_rest(map, backup->policies, &plan);
+	const bool has_rest = meta_backup_plan_rest(map, step->policies, &plan);
 
-	if (has_rest && are_optional(map, backup->policies)) {
+	if (has_rest && are_optional(map, step->policies)) {
 		const struct backup_result failure = { .outcome = BACKUP_FAILED, .ended_us = now_us };
 
 		for (struct backup_stream *at = state->streams; at < state->streams + state->stream_count; at++)
-			if (at->role != BACKUP_ROLE_NONE && meta_backup_lists(backup->policies, at->policy))
+			if (at->role != BACKUP_ROLE_NONE && meta_backup_lists(step->policies, at->policy))
 				finish_stream(state, at, &failure);
 		return;
 	}
-	finish(state, BACKUP_FAILED, TEXTS(backup->cause), now_us);
+	finish(state, BACKUP_FAILED, TEXTS(step->cause), now_us);
 	if (!has_rest)
 		return;
 	rest.all = false;
@@ -244,42 +307,18 @@ static void fail_policies(struct cluster_map *map, const struct backup_change *b
 	meta_backup_enrol(map, &plan);
 }
 
-static bool step_is_current(const struct backup_state *state, const struct backup_change *backup)
-{
-	const struct backup_run *run = &state->run;
-
-	if (run->id == 0 || backup->run != run->id || backup->stage_epoch != run->stage_epoch)
-		return false;
-	if (backup->action == BACKUP_BEGIN_SEAL)
-		return run->stage == BACKUP_SCAN && backup->cut != 0;
-	if (backup->action == BACKUP_BEGIN_COMMIT || backup->action == BACKUP_RESCAN)
-		return run->stage == BACKUP_SEAL;
-	if (backup->action == BACKUP_NOTE_MANIFEST)
-		return run->stage == BACKUP_COMMIT &&
-		       (backup_targets_to_commit(state) & target_bit(state, backup->target.id)) != 0;
-	return true;
-}
-
-static bool advance(struct cluster_map *map, const struct change *change, const struct backup_change *backup,
+static bool fail(struct cluster_map *map, const struct change *change, const struct backup_fail *step,
 	struct meta_result *result)
 {
-	if (!step_is_current(&map->backup, backup))
+	if (!is_current(&map->backup, step->stage))
 		return refuse_stale(result);
 	if (change->dry_run)
 		return true;
-	if (backup->action == BACKUP_BEGIN_SEAL)
-		begin_stage(map, BACKUP_SEAL, backup->cut);
-	else if (backup->action == BACKUP_BEGIN_COMMIT)
-		begin_stage(map, BACKUP_COMMIT, map->backup.run.cut);
-	else if (backup->action == BACKUP_RESCAN)
-		begin_stage(map, BACKUP_SCAN, 0);
-	else if (backup->action == BACKUP_NOTE_MANIFEST)
-		note_manifest(&map->backup, backup, change->now_us);
-	else if (backup->policies.size > 0 && map->backup.run.stage != BACKUP_COMMIT &&
-		 map_feature(map, FEATURE_LOCAL_RESTORE))
-		fail_policies(map, backup, change->now_us);
+	if (step->policies.size > 0 && map->backup.run.stage != BACKUP_COMMIT &&
+		map_feature(map, FEATURE_LOCAL_RESTORE))
+		fail_policies(map, step, change->now_us);
 	else
-		fail(&map->backup, backup, change->now_us);
+		fail_all(&map->backup, step, change->now_us);
 	return true;
 }
 
@@ -289,17 +328,17 @@ static bool refuse_malformed(struct meta_result *result)
 		TEXTS("check that domctl and the nodes have the same version"));
 }
 
-static bool add_ancestors(struct cluster_map *map, const struct change *change, const struct backup_change *backup,
-	struct meta_result *result)
+static bool add_ancestors(struct cluster_map *map, const struct change *change,
+	const struct backup_add_ancestors *request, struct meta_result *result)
 {
-	const struct lineage *ancestors = &backup->ancestors;
-	const bool inherits = backup->inheritance.size > 0;
+	const struct lineage *ancestors = &request->ancestors;
+	const bool inherits = request->inheritance.size > 0;
 	struct inheritance inheritance;
 
 	if (!map_feature(map, FEATURE_LINEAGE))
 		return meta_refuse(result, STATUS_CONFLICT, 0, TEXTS("recording an ancestor requires feature level 3"),
 			TEXTS("upgrade every node, then run `domctl cluster upgrade finalize`"));
-	if (inherits && !inheritance_decode(backup->inheritance, &inheritance))
+	if (inherits && !inheritance_decode(request->inheritance, &inheritance))
 		return refuse_malformed(result);
 	if (inherits && !meta_inventory_check_room(map, &inheritance, result))
 		return false;
@@ -321,9 +360,10 @@ static bool add_ancestors(struct cluster_map *map, const struct change *change, 
 	return true;
 }
 
-static bool remove_target(
-	struct cluster_map *map, const struct change *change, const char *name, struct meta_result *result)
+static bool remove_target(struct cluster_map *map, const struct change *change,
+	const struct backup_remove_target *request, struct meta_result *result)
 {
+	const char *name = request->name;
 	const struct backup_target *target = backup_target_by_name(&map->backup, name);
 
 	if (!meta_backup_remove_target(map, name, true, result))
@@ -338,8 +378,11 @@ static bool remove_target(
 /* A replica of an older version cannot decode these, and all replicas must refuse alike. */
 static bool needs_inventory(const struct backup_change *backup)
 {
-	return backup->action >= BACKUP_NOTE_IDENTITY || backup->inheritance.size > 0 ||
-	       backup_identity_is_known(backup->target.identity);
+	if (backup->action == BACKUP_ADD_ANCESTORS)
+		return backup->add_ancestors.inheritance.size > 0;
+	if (backup->action == BACKUP_ADD_TARGET)
+		return backup_identity_is_known(backup->add_target.identity);
+	return backup->action >= BACKUP_NOTE_IDENTITY;
 }
 
 static bool apply_backup(
@@ -351,43 +394,53 @@ static bool apply_backup(
 	if (!backup_change_unwrap(change, &backup) ||
 		(needs_inventory(&backup) && !map_feature(map, FEATURE_INVENTORY)))
 		return refuse_malformed(result);
-	switch (backup.action) {
+	switch ((enum backup_action)backup.action) {
 	case BACKUP_ADD_TARGET:
-		return meta_backup_add_target(map, &backup.target, change->reserved_id, change->dry_run, result);
+		return meta_backup_add_target(map, &backup.add_target, change->reserved_id, change->dry_run, result);
 	case BACKUP_REMOVE_TARGET:
-		return remove_target(map, change, backup.target.name, result);
+		return remove_target(map, change, &backup.remove_target, result);
 	case BACKUP_FORGET_TARGET:
-		return meta_removed_forget(map, backup.target.name, change->dry_run, result);
+		return meta_removed_forget(map, &backup.forget_target, change->dry_run, result);
 	case BACKUP_ROTATE_KEY:
-		return meta_backup_rotate_key(map, &backup.target, change->dry_run, result);
+		return meta_backup_rotate_key(map, &backup.rotate_key, change->dry_run, result);
 	case BACKUP_SET_SCHEDULE:
-		return meta_backup_set_schedule(map, &backup.target, change->dry_run, result);
+		return meta_backup_set_schedule(map, &backup.set_schedule, change->dry_run, result);
 	case BACKUP_CREATE:
-		return create(map, change, &backup, result);
+		return create(map, change, &backup.create, result);
 	case BACKUP_CANCEL:
-		return cancel(map, change, backup.run, result);
+		return cancel(map, change, &backup.cancel, result);
 	case BACKUP_ADD_ANCESTORS:
-		return add_ancestors(map, change, &backup, result);
+		return add_ancestors(map, change, &backup.add_ancestors, result);
 	case BACKUP_NOTE_IDENTITY:
-		return meta_backup_note_identity(map, &backup.target, change->dry_run, result);
+		return meta_backup_note_identity(map, &backup.note_identity, change->dry_run, result);
 	case BACKUP_NOTE_SEARCH:
-		return meta_backup_note_search(map, &backup, change->dry_run, result);
+		return meta_backup_note_search(map, &backup.note_search, change->dry_run, result);
 	case BACKUP_RELEASE_RECORDS:
-		return meta_removed_release_records(map, backup.target.id, backup.cut, change->dry_run, result);
+		return meta_removed_release_records(map, &backup.release_records, change->dry_run, result);
 	case BACKUP_GIVE_UP_POLICY:
-		return meta_inventory_give_up_policy(map, backup.unrestored, change->dry_run, result);
+		return meta_inventory_give_up_policy(map, &backup.give_up_policy, change->dry_run, result);
 	case BACKUP_EXPECT_RESTORE:
 	case BACKUP_BEGIN_DRILL:
 	case BACKUP_START_AFRESH:
 		return meta_backup_choose_succession(map, backup.action, change->dry_run, result);
 	case BACKUP_START_SCHEDULED:
+		return start_scheduled(map, change, &backup.start_scheduled, result);
 	case BACKUP_START_REPAIR:
-		return start_automatic(map, change, &backup, result);
+		return start_repair(map, change, &backup.start_repair, result);
 	case BACKUP_NOTE_GAP:
-		return note_gap(map, change, &backup, result);
-	default:
-		return advance(map, change, &backup, result);
+		return note_gap(map, change, &backup.note_gap, result);
+	case BACKUP_BEGIN_SEAL:
+		return begin_seal(map, change, &backup.begin_seal, result);
+	case BACKUP_BEGIN_COMMIT:
+		return begin_commit(map, change, &backup.begin_commit, result);
+	case BACKUP_RESCAN:
+		return rescan(map, change, &backup.rescan, result);
+	case BACKUP_NOTE_MANIFEST:
+		return note_manifest(map, change, &backup.note_manifest, result);
+	case BACKUP_FAIL:
+		return fail(map, change, &backup.fail, result);
 	}
+	return refuse_malformed(result);
 }
 
 static uint64_t mix(uint64_t digest, uint64_t value)

@@ -14,17 +14,17 @@ void meta_backup_renew_rules(struct cluster_map *map, uint64_t now_us);
 /* backup/target.c */
 bool meta_backup_check_writable(const struct backup_target *target, struct meta_result *result);
 /* A new target gets `reserved_id`, unless that is 0. */
-bool meta_backup_add_target(struct cluster_map *map, const struct backup_target *wanted, uint64_t reserved_id,
+bool meta_backup_add_target(struct cluster_map *map, const struct backup_add_target *wanted, uint64_t reserved_id,
 	bool dry_run, struct meta_result *result);
 bool meta_backup_remove_target(struct cluster_map *map, const char *name, bool dry_run, struct meta_result *result);
 bool meta_backup_rotate_key(
-	struct cluster_map *map, const struct backup_target *wanted, bool dry_run, struct meta_result *result);
+	struct cluster_map *map, const struct backup_rotate_key *wanted, bool dry_run, struct meta_result *result);
 bool meta_backup_set_schedule(
-	struct cluster_map *map, const struct backup_target *wanted, bool dry_run, struct meta_result *result);
+	struct cluster_map *map, const struct backup_set_schedule *wanted, bool dry_run, struct meta_result *result);
 bool meta_backup_note_identity(
-	struct cluster_map *map, const struct backup_target *seen, bool dry_run, struct meta_result *result);
+	struct cluster_map *map, const struct backup_note_identity *seen, bool dry_run, struct meta_result *result);
 bool meta_backup_note_search(
-	struct cluster_map *map, const struct backup_change *search, bool dry_run, struct meta_result *result);
+	struct cluster_map *map, const struct backup_note_search *search, bool dry_run, struct meta_result *result);
 /* Refuses the change if it returns NULL. */
 struct backup_target *meta_backup_target(struct cluster_map *map, const char *name, struct meta_result *result);
 /* Stops archiving, which breaks the chain. */
@@ -61,13 +61,13 @@ bool meta_backup_choose_succession(
 struct backup_plan {
 	uint64_t targets[MAP_POLICIES_MAX]; /* By position of the policy; 0: it joins no backup now. */
 };
-/* Finds a target for each policy that `run` must cover and does not cover yet. `named` is backup_change.policies. */
+/* Finds a target for each policy that `run` must cover and does not cover yet. `named` is backup_create.policies. */
 bool meta_backup_plan(const struct cluster_map *map, const struct backup_run *run, struct bytes named,
 	struct backup_plan *plan, struct meta_result *result);
 /* Gives the planned streams their roles in the running backup, and starts those that are not archiving. */
 void meta_backup_enrol(struct cluster_map *map, const struct backup_plan *plan);
 
-/* backup/rest.c. `failed` is backup_change.policies. */
+/* backup/rest.c. `failed` is backup_fail.policies. */
 bool meta_backup_lists(struct bytes policies, uint64_t policy);
 /* Plans a backup of the running one's other policies. False if that would have no keys. */
 bool meta_backup_plan_rest(const struct cluster_map *map, struct bytes failed, struct backup_plan *plan);

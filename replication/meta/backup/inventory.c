@@ -264,8 +264,11 @@ void meta_inventory_target_attached(struct cluster_map *map, const struct backup
 			meta_inventory_remove_target(map, &map->inventory->targets[i]);
 }
 
-bool meta_inventory_give_up_policy(struct cluster_map *map, const char *name, bool dry_run, struct meta_result *result)
+bool meta_inventory_give_up_policy(
+	struct cluster_map *map, const struct backup_give_up_policy *request, bool dry_run, struct meta_result *result)
 {
+	const char *name = request->name;
+
 	if (!inventory_policy_is_unrestored(map, name))
 		return meta_refuse(result, STATUS_NOT_FOUND, 0, TEXTS("no policy ", name, " is waiting to be restored"),
 			TEXTS("`domctl status` lists those that are"));

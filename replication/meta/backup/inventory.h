@@ -14,7 +14,8 @@ void meta_inventory_adopt(struct cluster_map *map, const struct inheritance *inh
 
 void meta_inventory_remove_target(struct cluster_map *map, const struct absent_target *target);
 void meta_inventory_target_attached(struct cluster_map *map, const struct backup_target *target);
-bool meta_inventory_give_up_policy(struct cluster_map *map, const char *name, bool dry_run, struct meta_result *result);
+bool meta_inventory_give_up_policy(
+	struct cluster_map *map, const struct backup_give_up_policy *request, bool dry_run, struct meta_result *result);
 
 /* After a change that gave the policies in `changed` other keys than they had `before`. */
 void meta_inventory_follow_keys(

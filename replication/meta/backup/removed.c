@@ -123,13 +123,14 @@ void meta_removed_target_attached(struct cluster_map *map, struct backup_target 
 		drop(removed, entry);
 }
 
-bool meta_removed_forget(struct cluster_map *map, const char *name, bool dry_run, struct meta_result *result)
+bool meta_removed_forget(
+	struct cluster_map *map, const struct backup_forget_target *request, bool dry_run, struct meta_result *result)
 {
 	struct removed_targets *removed = &map->inventory->removed;
 	bool found = false;
 
 	for (struct removed_target *at = removed->at; at < removed->at + removed->count; at++) {
-		if (strcmp(at->name, name) != 0 || at->removed_us == 0)
+		if (strcmp(at->name, request->name) != 0 || at->removed_us == 0)
 			continue;
 		found = true;
 		if (!dry_run) {
@@ -138,21 +139,22 @@ bool meta_removed_forget(struct cluster_map *map, const char *name, bool dry_run
 		}
 	}
 	return found || meta_refuse(result, STATUS_NOT_FOUND, 0,
-				TEXTS("the cluster keeps no erasure records for a removed target ", name),
+				TEXTS("the cluster keeps no erasure records for a removed target ", request->name),
 				TEXTS("`domctl backup target list` names the removed targets"));
 }
 
 bool meta_removed_release_records(
-	struct cluster_map *map, uint64_t target_id, uint64_t cut, bool dry_run, struct meta_result *result)
+	struct cluster_map *map, const struct backup_release_records *step, bool dry_run, struct meta_result *result)
 {
-	const struct backup_target *target = backup_target_find(&map->backup, target_id);
+	const struct backup_target *target = backup_target_find(&map->backup, step->target);
 	struct removed_targets *removed = &map->inventory->removed;
 
-	if (target == NULL || removed_target_lost_erasures(removed, target, cut))
+	if (target == NULL || removed_target_lost_erasures(removed, target, step->version))
 		return meta_refuse(result, STATUS_CONFLICT, 0, TEXTS("the target is gone, or has that mark already"),
 			TEXTS("decide again from the current map"));
 	if (!dry_run)
-		enter(removed, target->name, target->fingerprint, target->identity)->lost_us = backup_cut_us(cut) + 1;
+		enter(removed, target->name, target->fingerprint, target->identity)->lost_us =
+			backup_cut_us(step->version) + 1;
 	return true;
 }
 

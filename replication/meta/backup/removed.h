@@ -3,6 +3,7 @@
 #ifndef DOMICILE_REPLICATION_META_BACKUP_REMOVED_H
 #define DOMICILE_REPLICATION_META_BACKUP_REMOVED_H
 
+#include "policy/backup/change.h"
 #include "policy/map/inventory.h"
 #include "replication/meta/meta.h"
 
@@ -14,11 +15,12 @@ void meta_removed_remember_absent(struct cluster_map *map, const struct absent_t
  * If it was removed before its search for lost changes, it awaits that again. */
 void meta_removed_target_attached(struct cluster_map *map, struct backup_target *target);
 /* Stops keeping records for the removed targets of that name. They stay listed, in case a backup has survived. */
-bool meta_removed_forget(struct cluster_map *map, const char *name, bool dry_run, struct meta_result *result);
-/* Marks an attached target's backups up to `cut` as having lost erasures. An old copy of the target has the same
- * identity, so the mark applies to it too. */
+bool meta_removed_forget(
+	struct cluster_map *map, const struct backup_forget_target *request, bool dry_run, struct meta_result *result);
+/* Marks an attached target's backups up to the step's version as having lost erasures. An old copy of the target has
+ * the same identity, so the mark applies to it too. */
 bool meta_removed_release_records(
-	struct cluster_map *map, uint64_t target_id, uint64_t cut, bool dry_run, struct meta_result *result);
+	struct cluster_map *map, const struct backup_release_records *step, bool dry_run, struct meta_result *result);
 /* Takes over a predecessor's list. The records that its shards kept for those targets may be in no backup. */
 void meta_removed_adopt(struct cluster_map *map, const struct removed_targets *inherited);
 /* After a change in which the policies in `changed` may have exchanged keys. */

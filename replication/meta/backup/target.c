@@ -37,7 +37,8 @@ void meta_backup_remove_stream(struct backup_state *state, uint32_t position)
 		(state->stream_count - position) * sizeof(*state->streams));
 }
 
-static bool check_fields(const struct cluster_map *map, const struct backup_target *target, struct meta_result *result)
+static bool check_fields(
+	const struct cluster_map *map, const struct backup_add_target *target, struct meta_result *result)
 {
 	struct backup_url url;
 	struct place place;
@@ -60,7 +61,8 @@ static bool check_fields(const struct cluster_map *map, const struct backup_targ
 	return true;
 }
 
-static bool check_same(const struct backup_target *old, const struct backup_target *wanted, struct meta_result *result)
+static bool check_same(
+	const struct backup_target *old, const struct backup_add_target *wanted, struct meta_result *result)
 {
 	const char *fix = "choose another name, or first run `domctl backup target remove ";
 
@@ -87,7 +89,8 @@ bool meta_backup_check_writable(const struct backup_target *target, struct meta_
 }
 
 /* Under two names, one store could have two places, and two retention periods for the same objects. */
-static bool check_new(const struct backup_state *state, const struct backup_target *wanted, struct meta_result *result)
+static bool check_new(
+	const struct backup_state *state, const struct backup_add_target *wanted, struct meta_result *result)
 {
 	for (uint32_t i = 0; i < state->target_count; i++) {
 		if (strcmp(state->targets[i].url, wanted->url) == 0)
@@ -103,10 +106,12 @@ static bool check_new(const struct backup_state *state, const struct backup_targ
 }
 
 /* domctl's first trial has no fingerprint yet, and so cannot show which store it is about. */
-static bool check_store(const struct cluster_map *map, const struct backup_target *wanted, struct meta_result *result)
+static bool check_store(
+	const struct cluster_map *map, const struct backup_add_target *wanted, struct meta_result *result)
 {
 	static const uint8_t none[sizeof(wanted->fingerprint)];
-	const struct absent_target *listed = inventory_displaced_by(map, wanted);
+	const struct backup_target target = backup_addition_target(wanted);
+	const struct absent_target *listed = inventory_displaced_by(map, &target);
 
 	return listed == NULL || memcmp(wanted->fingerprint, none, sizeof(none)) == 0 ||
 	       meta_refuse(result, STATUS_CONFLICT, 0,
@@ -115,12 +120,12 @@ static bool check_store(const struct cluster_map *map, const struct backup_targe
 			       listed->name, "`"));
 }
 
-static void update_target(struct cluster_map *map, struct backup_target *target, const struct backup_target *wanted)
+static void update_target(struct cluster_map *map, struct backup_target *target, const struct backup_add_target *wanted)
 {
 	struct backup_state *state = &map->backup;
 
 	target->revision++;
-	if (map_feature(map, FEATURE_INVENTORY) && wanted->times_readded != 0) /* In a change, it asks for that. */
+	if (map_feature(map, FEATURE_INVENTORY) && wanted->resend_records)
 		target->times_readded++;
 	target->archive = wanted->archive;
 	memcpy(target->identity, wanted->identity, sizeof(target->identity));
@@ -130,16 +135,16 @@ static void update_target(struct cluster_map *map, struct backup_target *target,
 	}
 }
 
-/* In a change, `revision` is the digest of the ownership that the history was worked out for, or 0. */
-static bool history_is_stale(const struct cluster_map *map, const struct backup_target *wanted)
+/* `digest` is that of the ownership that the history was worked out for, or 0. */
+static bool history_is_stale(const struct cluster_map *map, uint64_t digest)
 {
 	struct backup_ownership ownership;
 
 	meta_backup_ownership(map, &ownership);
-	return wanted->revision != 0 && wanted->revision != meta_backup_ownership_digest(&ownership);
+	return digest != 0 && digest != meta_backup_ownership_digest(&ownership);
 }
 
-bool meta_backup_add_target(struct cluster_map *map, const struct backup_target *wanted, uint64_t reserved_id,
+bool meta_backup_add_target(struct cluster_map *map, const struct backup_add_target *wanted, uint64_t reserved_id,
 	bool dry_run, struct meta_result *result)
 {
 	struct backup_state *state = &map->backup;
@@ -163,23 +168,22 @@ bool meta_backup_add_target(struct cluster_map *map, const struct backup_target 
 	}
 	struct backup_target *target = &state->targets[state->target_count++];
 
-	*target = *wanted;
-	if (history_is_stale(map, wanted))
+	*target = backup_addition_target(wanted);
+	if (history_is_stale(map, wanted->ownership_digest))
 		memset(target->history, UINT8_MAX, sizeof(target->history));
 	target->id = reserved_id != 0 ? reserved_id : map->id_next++;
 	target->revision = 1;
-	target->schedule = (struct backup_schedule){ 0 };
-	target->scheduled_us = 0;
+	target->times_readded = wanted->resend_records ? 1 : 0;
 	meta_inventory_target_attached(map, target);
 	meta_removed_target_attached(map, target);
 	return true;
 }
 
 bool meta_backup_note_identity(
-	struct cluster_map *map, const struct backup_target *seen, bool dry_run, struct meta_result *result)
+	struct cluster_map *map, const struct backup_note_identity *seen, bool dry_run, struct meta_result *result)
 {
 	struct backup_state *state = &map->backup;
-	const struct backup_target *target = backup_target_find(state, seen->id);
+	const struct backup_target *target = backup_target_find(state, seen->target);
 
 	if (target == NULL || target->revision != seen->revision || backup_identity_is_known(target->identity))
 		return meta_refuse(result, STATUS_CONFLICT, 0, TEXTS("the target has changed since it was reached"),
@@ -196,13 +200,14 @@ static bool awaits_search(const struct cluster_map *map, const struct backup_tar
 }
 
 bool meta_backup_note_search(
-	struct cluster_map *map, const struct backup_change *search, bool dry_run, struct meta_result *result)
+	struct cluster_map *map, const struct backup_note_search *search, bool dry_run, struct meta_result *result)
 {
 	struct backup_state *state = &map->backup;
-	const struct backup_target *found = backup_target_find(state, search->target.id);
+	const struct backup_target *found = backup_target_find(state, search->target);
 
-	if (found == NULL || !awaits_search(map, found, search->stage_epoch) ||
-		history_is_stale(map, &search->target) || meta_was_rebuilt_since(search->stage_epoch, map->epoch))
+	if (found == NULL || !awaits_search(map, found, search->began_epoch) ||
+		history_is_stale(map, search->ownership_digest) ||
+		meta_was_rebuilt_since(search->began_epoch, map->epoch))
 		return meta_refuse(result, STATUS_CONFLICT, 0,
 			TEXTS("the map has changed since the target was searched"),
 			TEXTS("search it again with the current map"));
@@ -212,14 +217,14 @@ bool meta_backup_note_search(
 	bool grew = false;
 
 	if (target->lost_after_epoch == 0) {
-		memcpy(target->history, search->target.history, sizeof(target->history));
+		memcpy(target->history, search->history, sizeof(target->history));
 		if (backup_target_is_blank(state, target)) /* It has backups, and must not count as unused. */
 			backup_history_add(target, 0);
 		return true;
 	}
 	for (size_t i = 0; i < sizeof(target->history); i++) {
-		grew |= (search->target.history[i] & ~target->history[i]) != 0;
-		target->history[i] |= search->target.history[i];
+		grew |= (search->history[i] & ~target->history[i]) != 0;
+		target->history[i] |= search->history[i];
 	}
 	target->times_readded += grew; /* The shards have skipped the erasure records of those policies. */
 	target->lost_after_epoch = 0;
@@ -266,7 +271,7 @@ bool meta_backup_remove_target(struct cluster_map *map, const char *name, bool d
 
 /* A running restore keeps the keys that it began with, and could not read what is written under the new one. */
 bool meta_backup_rotate_key(
-	struct cluster_map *map, const struct backup_target *wanted, bool dry_run, struct meta_result *result)
+	struct cluster_map *map, const struct backup_rotate_key *wanted, bool dry_run, struct meta_result *result)
 {
 	if (!map_feature(map, FEATURE_TARGET_SECRETS))
 		return meta_refuse(result, STATUS_CONFLICT, 0, TEXTS("rotating a key requires feature level 3"),
@@ -276,7 +281,7 @@ bool meta_backup_rotate_key(
 	if (target == NULL || !meta_restore_check_unused(map, wanted->name, NULL, result))
 		return false;
 	/* The new key includes the generations of this revision, and perhaps not those of a later one. */
-	if (target->id != wanted->id || target->revision != wanted->revision)
+	if (target->id != wanted->target || target->revision != wanted->revision)
 		return meta_refuse(result, STATUS_CONFLICT, 0,
 			TEXTS("target ", target->name, " was changed during the rotation"),
 			TEXTS("repeat the command"));
@@ -288,7 +293,7 @@ bool meta_backup_rotate_key(
 }
 
 bool meta_backup_set_schedule(
-	struct cluster_map *map, const struct backup_target *wanted, bool dry_run, struct meta_result *result)
+	struct cluster_map *map, const struct backup_set_schedule *wanted, bool dry_run, struct meta_result *result)
 {
 	struct backup_target *target = meta_backup_target(map, wanted->name, result);
 

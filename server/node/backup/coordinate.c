@@ -82,12 +82,12 @@ void backup_reports_received(struct node *node, uint64_t from, struct bytes body
 static void log_step(const struct backup_change *step)
 {
 	if (step->action == BACKUP_FAIL)
-		log_warn("backup failed", LOG_U("backup", step->run), LOG_S("cause", step->cause));
+		log_warn("backup failed", LOG_U("backup", step->fail.stage.run), LOG_S("cause", step->fail.cause));
 	else if (step->action == BACKUP_NOTE_GAP)
-		log_warn("the backup archive has a gap", LOG_U("stream", step->stream));
+		log_warn("the backup archive has a gap", LOG_U("stream", step->note_gap.stream));
 	else if (step->action == BACKUP_NOTE_MANIFEST)
-		log_info("backup stored", LOG_U("backup", step->run), LOG_U("target", step->target.id),
-			LOG_U("bytes", step->bytes));
+		log_info("backup stored", LOG_U("backup", step->note_manifest.stage.run),
+			LOG_U("target", step->note_manifest.target), LOG_U("bytes", step->note_manifest.bytes));
 }
 
 /* A step that meta would refuse stays out of the log. */
@@ -109,20 +109,27 @@ static void propose(struct node *node, const struct backup_change *step)
 
 void backup_committed_received(struct node *node, uint64_t from, struct bytes body)
 {
-	struct backup_change step = { .run = node_meta_map(node)->backup.run.id };
+	struct backup_change step = { 0 };
 	struct unpacker unpacker;
 
 	(void)from;
 	unpack_init(&unpacker, body);
-	step.stage_epoch = unpack_u64(&unpacker);
+	const struct backup_stage_id stage = { node_meta_map(node)->backup.run.id, unpack_u64(&unpacker) };
 	const uint64_t target = unpack_u64(&unpacker);
 	const uint8_t status = unpack_u8(&unpacker);
+	const uint64_t bytes = unpack_u64(&unpacker);
 
-	step.bytes = unpack_u64(&unpacker);
-	unpack_text(&unpacker, step.cause, sizeof(step.cause));
-	step.action = status == STATUS_OK ? BACKUP_NOTE_MANIFEST : BACKUP_FAIL;
-	if (status == STATUS_OK || status == STATUS_NOT_FOUND || status == STATUS_CORRUPT)
-		step.target.id = target;
+	if (status == STATUS_OK) {
+		step.action = BACKUP_NOTE_MANIFEST;
+		step.note_manifest = (struct backup_note_manifest){ stage, target, bytes };
+		unpack_text(&unpacker, step.unused.cause, sizeof(step.unused.cause));
+	} else {
+		step.action = BACKUP_FAIL;
+		step.fail = (struct backup_fail){ .stage = stage,
+			.damaged_target = status == STATUS_NOT_FOUND || status == STATUS_CORRUPT ? target : 0 };
+		step.unused.bytes = bytes;
+		unpack_text(&unpacker, step.fail.cause, sizeof(step.fail.cause));
+	}
 	if (!unpack_end(&unpacker))
 		node_count_dropped(node);
 	else if (coordinator_of(node) != NULL)
@@ -136,9 +143,9 @@ void backup_identity_received(struct node *node, uint64_t from, struct bytes bod
 
 	(void)from;
 	unpack_init(&unpacker, body);
-	step.target.id = unpack_u64(&unpacker);
-	step.target.revision = unpack_u64(&unpacker);
-	CODEC_RAW(codec_reader(&unpacker), step.target.identity);
+	step.note_identity.target = unpack_u64(&unpacker);
+	step.note_identity.revision = unpack_u64(&unpacker);
+	CODEC_RAW(codec_reader(&unpacker), step.note_identity.identity);
 	if (!unpack_end(&unpacker))
 		node_count_dropped(node);
 	else if (coordinator_of(node) != NULL)
@@ -161,13 +168,13 @@ void backup_search_received(struct node *node, uint64_t from, struct bytes body)
 	if (coordinator_of(node) == NULL)
 		return;
 	unpack_init(&unpacker, body);
-	step.target.id = unpack_u64(&unpacker);
-	step.stage_epoch = unpack_u64(&unpacker);
-	step.target.revision = unpack_u64(&unpacker);
-	CODEC_RAW(codec_reader(&unpacker), step.target.history);
+	step.note_search.target = unpack_u64(&unpacker);
+	step.note_search.began_epoch = unpack_u64(&unpacker);
+	step.note_search.ownership_digest = unpack_u64(&unpacker);
+	CODEC_RAW(codec_reader(&unpacker), step.note_search.history);
 	if (!unpack_end(&unpacker))
 		node_count_dropped(node);
-	else if (sender_uses_target(node_meta_map(node), from, step.target.id))
+	else if (sender_uses_target(node_meta_map(node), from, step.note_search.target))
 		propose(node, &step);
 }
 
@@ -177,11 +184,12 @@ void backup_release_received(struct node *node, uint64_t from, struct bytes body
 	struct unpacker unpacker;
 
 	unpack_init(&unpacker, body);
-	step.target.id = unpack_u64(&unpacker);
-	step.cut = unpack_u64(&unpacker);
+	step.release_records.target = unpack_u64(&unpacker);
+	step.release_records.version = unpack_u64(&unpacker);
 	if (!unpack_end(&unpacker))
 		node_count_dropped(node);
-	else if (coordinator_of(node) != NULL && sender_uses_target(node_meta_map(node), from, step.target.id))
+	else if (coordinator_of(node) != NULL &&
+		 sender_uses_target(node_meta_map(node), from, step.release_records.target))
 		propose(node, &step);
 }
 

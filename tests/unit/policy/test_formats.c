@@ -565,70 +565,101 @@ GOLDEN_PAIR(restore_roster);
 GOLDEN_PAIR(restore_reach);
 GOLDEN_PAIR(restore_doubt);
 
+static void check_with_stored_target(const char *name, enum backup_action action)
+{
+	const struct backup_change sample =
+		backup_change_from_slots(action, &(struct backup_slots){ .target = { TARGET } });
+
+	golden_check(name, &backup_change_format, &sample, false);
+}
+
 /* Each action with all of its own fields set, to different values. */
 static void test_backup_actions(void **state)
 {
 	(void)state;
 	GOLDEN("action-add-target", backup_change, .action = BACKUP_ADD_TARGET,
-		.target = { .name = "t",
+		.add_target = { .name = "t",
 			.url = "file:///t",
 			.place = { "eu" },
 			.fingerprint = "print",
 			.archive = true,
 			.read_only = true,
 			.history = "history",
-			.revision = 11,
+			.ownership_digest = 11,
 			.identity = "identity",
-			.times_readded = 1 });
-	GOLDEN("action-remove-target", backup_change, .action = BACKUP_REMOVE_TARGET, .target.name = "t");
+			.resend_records = true });
+	GOLDEN("action-remove-target", backup_change, .action = BACKUP_REMOVE_TARGET, .remove_target = { .name = "t" });
 	GOLDEN("action-set-schedule", backup_change, .action = BACKUP_SET_SCHEDULE,
-		.target = { .name = "t", .schedule = { 11, 12, 13, 14 } });
-	GOLDEN("action-create", backup_change, .action = BACKUP_CREATE, .target.name = "t",
-		.policies = SLICE("12345678"), .full = true, .rate = 11);
-	GOLDEN("action-cancel", backup_change, .action = BACKUP_CANCEL, .run = 11);
+		.set_schedule = { .name = "t", .schedule = { 11, 12, 13, 14 } });
+	GOLDEN("action-create", backup_change, .action = BACKUP_CREATE,
+		.create = { .name = "t", .policies = SLICE("12345678"), .full = true, .rate = 11 });
+	GOLDEN("action-cancel", backup_change, .action = BACKUP_CANCEL, .cancel = { .run = 11 });
 	GOLDEN("action-start-scheduled", backup_change, .action = BACKUP_START_SCHEDULED,
-		.target = { .id = 11, .scheduled_us = 12 });
-	GOLDEN("action-start-repair", backup_change, .action = BACKUP_START_REPAIR, .target.id = 11);
-	GOLDEN("action-note-gap", backup_change, .action = BACKUP_NOTE_GAP, .stream = 11, .run = 12);
-	GOLDEN("action-begin-seal", backup_change, .action = BACKUP_BEGIN_SEAL, .run = 11, .stage_epoch = 12,
-		.cut = 13);
-	GOLDEN("action-begin-commit", backup_change, .action = BACKUP_BEGIN_COMMIT, .run = 11, .stage_epoch = 12);
-	GOLDEN("action-note-manifest", backup_change, .action = BACKUP_NOTE_MANIFEST, .run = 11, .stage_epoch = 12,
-		.target.id = 13, .bytes = 14);
-	GOLDEN("action-fail", backup_change, .action = BACKUP_FAIL, .run = 11, .stage_epoch = 12, .target.id = 13,
-		.policies = SLICE("12345678"), .cause = "cause");
-	GOLDEN("action-rescan", backup_change, .action = BACKUP_RESCAN, .run = 11, .stage_epoch = 12);
-	GOLDEN("action-add-ancestors", backup_change, .action = BACKUP_ADD_ANCESTORS, .ancestors = LINEAGE,
-		.inheritance = SLICE("inheritance"));
+		.start_scheduled = { .target = 11, .scheduled_us = 12 });
+	GOLDEN("action-start-repair", backup_change, .action = BACKUP_START_REPAIR, .start_repair = { .target = 11 });
+	GOLDEN("action-note-gap", backup_change, .action = BACKUP_NOTE_GAP, .note_gap = { .stream = 11, .base = 12 });
+	GOLDEN("action-begin-seal", backup_change, .action = BACKUP_BEGIN_SEAL,
+		.begin_seal = { .stage = { .run = 11, .epoch = 12 }, .cut = 13 });
+	GOLDEN("action-begin-commit", backup_change, .action = BACKUP_BEGIN_COMMIT,
+		.begin_commit = { .stage = { .run = 11, .epoch = 12 } });
+	GOLDEN("action-note-manifest", backup_change, .action = BACKUP_NOTE_MANIFEST,
+		.note_manifest = { .stage = { .run = 11, .epoch = 12 }, .target = 13, .bytes = 14 });
+	GOLDEN("action-fail", backup_change, .action = BACKUP_FAIL,
+		.fail = { .stage = { .run = 11, .epoch = 12 },
+			.damaged_target = 13,
+			.policies = SLICE("12345678"),
+			.cause = "cause" });
+	GOLDEN("action-rescan", backup_change, .action = BACKUP_RESCAN,
+		.rescan = { .stage = { .run = 11, .epoch = 12 } });
+	GOLDEN("action-add-ancestors", backup_change, .action = BACKUP_ADD_ANCESTORS,
+		.add_ancestors = { .ancestors = LINEAGE, .inheritance = SLICE("inheritance") });
 	GOLDEN("action-rotate-key", backup_change, .action = BACKUP_ROTATE_KEY,
-		.target = { .name = "t", .id = 11, .revision = 12, .fingerprint = "print" });
+		.rotate_key = { .name = "t", .target = 11, .revision = 12, .fingerprint = "print" });
 	GOLDEN("action-note-identity", backup_change, .action = BACKUP_NOTE_IDENTITY,
-		.target = { .id = 11, .revision = 12, .identity = "identity" });
+		.note_identity = { .target = 11, .revision = 12, .identity = "identity" });
 	GOLDEN("action-expect-restore", backup_change, .action = BACKUP_EXPECT_RESTORE);
 	GOLDEN("action-begin-drill", backup_change, .action = BACKUP_BEGIN_DRILL);
 	GOLDEN("action-start-afresh", backup_change, .action = BACKUP_START_AFRESH);
 	GOLDEN("action-note-search", backup_change, .action = BACKUP_NOTE_SEARCH,
-		.target = { .id = 11, .revision = 12, .history = "history" }, .stage_epoch = 13);
+		.note_search = { .target = 11, .ownership_digest = 12, .history = "history", .began_epoch = 13 });
 	/* test_backup_records() has the other three. domctl sends the whole stored target with these. */
-	GOLDEN("remove-stored-target", backup_change, .action = BACKUP_REMOVE_TARGET, .target = { TARGET });
-	GOLDEN("schedule-stored-target", backup_change, .action = BACKUP_SET_SCHEDULE, .target = { TARGET });
-	GOLDEN("create-in-stored-target", backup_change, .action = BACKUP_CREATE, .target = { TARGET });
+	check_with_stored_target("remove-stored-target", BACKUP_REMOVE_TARGET);
+	check_with_stored_target("schedule-stored-target", BACKUP_SET_SCHEDULE);
+	check_with_stored_target("create-in-stored-target", BACKUP_CREATE);
 }
 
 static void test_backup_records(void **state)
 {
 	(void)state;
-	GOLDEN("add-target", backup_change, .action = BACKUP_ADD_TARGET, .full = true,
-		.target = { TARGET, .read_only = true }, .policies = SLICE("12345678"), .rate = 11, .run = 12,
-		.stage_epoch = 13, .stream = 14, .cut = 15, .bytes = 16, .cause = "cause");
-	GOLDEN("add-ancestors", backup_change, .action = BACKUP_ADD_ANCESTORS, .ancestors = LINEAGE);
-	GOLDEN("add-target-with-identity", backup_change, .action = BACKUP_ADD_TARGET, .target.identity = "identity");
-	GOLDEN("note-identity", backup_change, .action = BACKUP_NOTE_IDENTITY, .target.identity = "identity");
-	GOLDEN("release-records", backup_change, .action = BACKUP_RELEASE_RECORDS, .target.id = 1, .cut = 2);
-	GOLDEN("note-search", backup_change, .action = BACKUP_NOTE_SEARCH, .target.history = "history",
-		.stage_epoch = 11);
-	GOLDEN("give-up-policy", backup_change, .action = BACKUP_GIVE_UP_POLICY, .unrestored = "p");
-	GOLDEN("forget-target", backup_change, .action = BACKUP_FORGET_TARGET, .target.name = "t");
+	GOLDEN("add-target", backup_change, .action = BACKUP_ADD_TARGET,
+		.add_target = { .name = "t",
+			.url = "file:///t",
+			.place = { "eu" },
+			.fingerprint = "print",
+			.archive = true,
+			.read_only = true,
+			.history = "history",
+			.ownership_digest = 72 },
+		.unused = { .full = true,
+			.target = { .id = 71, .schedule = { 73, 74, 75, 76 }, .scheduled_us = 77 },
+			.policies = SLICE("12345678"),
+			.rate = 11,
+			.run = 12,
+			.stage_epoch = 13,
+			.stream = 14,
+			.cut = 15,
+			.bytes = 16,
+			.cause = "cause" });
+	GOLDEN("add-ancestors", backup_change, .action = BACKUP_ADD_ANCESTORS, .add_ancestors.ancestors = LINEAGE);
+	GOLDEN("add-target-with-identity", backup_change, .action = BACKUP_ADD_TARGET,
+		.add_target.identity = "identity");
+	GOLDEN("note-identity", backup_change, .action = BACKUP_NOTE_IDENTITY, .note_identity.identity = "identity");
+	GOLDEN("release-records", backup_change, .action = BACKUP_RELEASE_RECORDS,
+		.release_records = { .target = 1, .version = 2 });
+	GOLDEN("note-search", backup_change, .action = BACKUP_NOTE_SEARCH,
+		.note_search = { .history = "history", .began_epoch = 11 });
+	GOLDEN("give-up-policy", backup_change, .action = BACKUP_GIVE_UP_POLICY, .give_up_policy.name = "p");
+	GOLDEN("forget-target", backup_change, .action = BACKUP_FORGET_TARGET, .forget_target.name = "t");
 	GOLDEN("rotate-key", backup_change, .action = BACKUP_ROTATE_KEY);
 	GOLDEN("backup-report", backup_report, 11, 12, 13, 14, 15, true, false, 16, 17, 18, 19, true, "error");
 	GOLDEN("backup-report-gap", backup_report, .gap = true, .permanent = true);

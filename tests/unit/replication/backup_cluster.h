@@ -26,20 +26,29 @@ static inline struct meta_result submit(struct cluster_map *map, struct backup_c
 
 static inline struct backup_change naming(enum backup_action action, const char *target)
 {
-	struct backup_change backup = { .action = (uint8_t)action };
+	struct backup_slots slots = { 0 };
 
-	snprintf(backup.target.name, sizeof(backup.target.name), "%s", target);
-	return backup;
+	snprintf(slots.target.name, sizeof(slots.target.name), "%s", target);
+	return backup_change_from_slots(action, &slots);
 }
 
 static inline struct backup_change adding(const char *name, const char *place)
 {
 	struct backup_change backup = naming(BACKUP_ADD_TARGET, name);
 
-	snprintf(backup.target.url, sizeof(backup.target.url), "file:///%s", name);
-	snprintf(backup.target.place.text, sizeof(backup.target.place.text), "%s", place);
-	backup.target.archive = true;
+	snprintf(backup.add_target.url, sizeof(backup.add_target.url), "file:///%s", name);
+	snprintf(backup.add_target.place.text, sizeof(backup.add_target.place.text), "%s", place);
+	backup.add_target.archive = true;
 	return backup;
+}
+
+static inline void add_to_history(uint8_t history[BACKUP_POLICY_SLOTS / 8], uint64_t policy)
+{
+	struct backup_target target = { 0 };
+
+	memcpy(target.history, history, sizeof(target.history));
+	backup_history_add(&target, policy);
+	memcpy(history, target.history, sizeof(target.history));
 }
 
 /* The policies `default` and `eu`, and the targets `us` and `eu` in that order. */
@@ -72,12 +81,13 @@ static inline const struct backup_result *last_result(const struct cluster_map *
 static inline struct backup_change stepping(
 	const struct cluster_map *map, enum backup_action action, const char *target)
 {
-	return (struct backup_change){ .action = (uint8_t)action,
-		.run = map->backup.run.id,
+	const struct backup_slots slots = { .run = map->backup.run.id,
 		.stage_epoch = map->backup.run.stage_epoch,
 		.cut = NOON << BACKUP_VERSION_SHIFT,
 		.bytes = 100,
 		.target.id = target == NULL ? 0 : target_id(map, target) };
+
+	return backup_change_from_slots(action, &slots);
 }
 
 static inline uint64_t create(struct cluster_map *map, const char *target)

@@ -209,7 +209,7 @@ static void create_for_default_policy(void)
 	struct backup_change change = naming(BACKUP_CREATE, "us");
 	const uint64_t named = htole64(map_policy_by_name(map, "default")->id);
 
-	change.policies = bytes_of(&named, sizeof(named));
+	change.create.policies = bytes_of(&named, sizeof(named));
 	assert_int_equal(submit(map, change).status, STATUS_OK);
 }
 
@@ -282,7 +282,7 @@ static void test_schedules(void **state)
 	(void)state;
 	struct backup_change schedule = naming(BACKUP_SET_SCHEDULE, "us");
 
-	schedule.target.schedule = (struct backup_schedule){ .every_s = 60, .full_every_s = 100, .rate = 4096 };
+	schedule.set_schedule.schedule = (struct backup_schedule){ .every_s = 60, .full_every_s = 100, .rate = 4096 };
 	assert_int_equal(step(), 0);
 	assert_int_equal(submit(map, schedule).status, STATUS_OK);
 	const enum backup_role roles[] = { BACKUP_ROLE_FULL, BACKUP_ROLE_INCREMENTAL, BACKUP_ROLE_FULL };
@@ -298,7 +298,8 @@ static void test_schedules(void **state)
 		assert_int_equal(step(), 0);
 		now_us += SECOND;
 	}
-	struct backup_change repeated = { .action = BACKUP_START_SCHEDULED, .target.id = target_id(map, "us") };
+	struct backup_change repeated = { .action = BACKUP_START_SCHEDULED,
+		.start_scheduled.target = target_id(map, "us") };
 
 	assert_refused(submit(map, repeated), STATUS_CONFLICT, "moved on");
 }
@@ -309,7 +310,7 @@ static void test_the_first_scheduled_backup_waits_for_a_restore(void **state)
 	struct backup_change schedule = naming(BACKUP_SET_SCHEDULE, "us");
 	struct restore_table *table = map->restores;
 
-	schedule.target.schedule.every_s = 60;
+	schedule.set_schedule.schedule.every_s = 60;
 	assert_int_equal(submit(map, schedule).status, STATUS_OK);
 	table->count = table->task_count = 1;
 	table->records[0] = (struct restore_record){ .request = { .id = 1, .mode = RESTORE_WRITE }, .task_count = 1 };
@@ -473,12 +474,12 @@ static void test_the_other_policies_avoid_the_target_of_one_that_is_down(void **
 	complete(map);
 
 	/* A scheduled backup uses no other target, and leaves the policy to that target's schedule. */
-	schedule.target.schedule.every_s = 3600;
+	schedule.set_schedule.schedule.every_s = 3600;
 	assert_int_equal(submit(map, schedule).status, STATUS_OK);
 	assert_int_equal(step(), BACKUP_START_SCHEDULED);
 	complete(map);
 	schedule = naming(BACKUP_SET_SCHEDULE, "eu");
-	schedule.target.schedule.every_s = 3600;
+	schedule.set_schedule.schedule.every_s = 3600;
 	assert_int_equal(submit(map, schedule).status, STATUS_OK);
 	assert_int_equal(step(), BACKUP_START_SCHEDULED);
 	tell_policy("default", "eu", true);
@@ -491,15 +492,15 @@ static void test_a_target_that_hangs_gives_way_to_another_schedule(void **state)
 	(void)state;
 	struct backup_change us = naming(BACKUP_SET_SCHEDULE, "us"), eu = naming(BACKUP_SET_SCHEDULE, "eu");
 
-	us.target.schedule.every_s = 1;
-	eu.target.schedule.every_s = 2 * BACKUP_YIELD_S;
+	us.set_schedule.schedule.every_s = 1;
+	eu.set_schedule.schedule.every_s = 2 * BACKUP_YIELD_S;
 	assert_int_equal(submit(map, us).status, STATUS_OK);
 	assert_int_equal(submit(map, eu).status, STATUS_OK);
 	assert_int_equal(step(), BACKUP_START_SCHEDULED);
 	assert_int_equal(map->backup.run.target, target_id(map, "us"));
 	assert_int_equal(step(), 0);
 	tell_policy("default", "us", false);
-	now_us += (eu.target.schedule.every_s - 1) * SECOND;
+	now_us += (eu.set_schedule.schedule.every_s - 1) * SECOND;
 	tell_policy("default", "us", false);
 	assert_int_equal(step(), 0);
 	now_us += SECOND;

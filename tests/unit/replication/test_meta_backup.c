@@ -57,11 +57,11 @@ static void test_targets_are_validated(void **state)
 	assert_refused(submit(map, adding("eu", "eu/ie")), STATUS_CONFLICT, "eu/de");
 	assert_int_equal(submit(map, other).status, STATUS_OK);
 	assert_int_equal(backup_target_by_name(&map->backup, "eu")->revision, 2);
-	other.target.fingerprint[0] = 1;
+	other.add_target.fingerprint[0] = 1;
 	assert_refused(submit(map, other), STATUS_CONFLICT, "another key");
-	strcpy(other.target.name, "alias");
+	strcpy(other.add_target.name, "alias");
 	assert_refused(submit(map, other), STATUS_CONFLICT, "already has the URL");
-	strcpy(other.target.url, "ftp://host/dir");
+	strcpy(other.add_target.url, "ftp://host/dir");
 	assert_refused(submit(map, other), STATUS_INVALID, "invalid target URL");
 	assert_refused(submit(map, naming(BACKUP_REMOVE_TARGET, "none")), STATUS_NOT_FOUND, "none");
 	free(map);
@@ -76,7 +76,7 @@ static void test_an_underscore_in_a_bucket_needs_level_3(void **state)
 	struct cluster_map *map = targeted();
 	struct backup_change change = adding("other", "eu/de");
 
-	strcpy(change.target.url, "s3://my_logs?endpoint=https://host");
+	strcpy(change.add_target.url, "s3://my_logs?endpoint=https://host");
 	map->feature_level = FEATURE_BACKUP;
 	assert_refused(submit(map, change), STATUS_INVALID, "level 3");
 	map->feature_level = FEATURE_LINEAGE;
@@ -89,10 +89,12 @@ static void test_a_rotation_applies_only_to_the_revision_that_it_saw(void **stat
 	(void)state;
 	struct cluster_map *map = targeted();
 	const struct backup_target *target = backup_target_by_name(&map->backup, "eu");
-	struct backup_change first = { .action = BACKUP_ROTATE_KEY, .target = *target }, second = first;
+	struct backup_change first = { .action = BACKUP_ROTATE_KEY,
+		.rotate_key = { .name = "eu", .target = target->id, .revision = target->revision } };
+	struct backup_change second = first;
 
-	first.target.fingerprint[0] = 1;
-	second.target.fingerprint[0] = 2;
+	first.rotate_key.fingerprint[0] = 1;
+	second.rotate_key.fingerprint[0] = 2;
 	map->feature_level = FEATURE_BACKUP;
 	assert_refused(submit(map, first), STATUS_CONFLICT, "level 3");
 	map->feature_level = FEATURE_TARGET_SECRETS;
@@ -129,7 +131,7 @@ static void test_a_policy_without_a_target_is_named(void **state)
 	assert_int_equal(submit(map, adding("us", "us")).status, STATUS_OK);
 	assert_refused(submit(map, naming(BACKUP_CREATE, "")), STATUS_RESIDENCY_REFUSED, "policy eu has no compliant");
 	assert_refused(submit(map, some), STATUS_RESIDENCY_REFUSED, "policy eu may not be stored in target us");
-	some.policies = bytes_of(&id, sizeof(id));
+	some.create.policies = bytes_of(&id, sizeof(id));
 	assert_int_equal(submit(map, some).status, STATUS_OK);
 	assert_int_equal(map->backup.stream_count, 1);
 	free(map);
@@ -204,7 +206,7 @@ static void test_the_summary_forgets_a_superseded_failure(void **state)
 	complete(map);
 	assert_int_equal(backup_summary_of(map, policy).failures, 0);
 	assert_int_equal(backup_summary_of(map, policy).since_us, NOON);
-	schedule.target.schedule.every_s = 60;
+	schedule.set_schedule.schedule.every_s = 60;
 	assert_int_equal(submit(map, schedule).status, STATUS_OK);
 	assert_int_equal(backup_summary_of(map, policy).failures, 1);
 	assert_int_equal(backup_summary_of(map, policy).every_s, 60);
@@ -221,7 +223,7 @@ static void test_archiving_stops_without_a_base_or_when_off(void **state)
 	create(map, "");
 	assert_int_equal(submit(map, stepping(map, BACKUP_CANCEL, NULL)).status, STATUS_OK);
 	assert_int_equal(stream_of(map, "eu", "eu")->id, 0);
-	off.target.archive = false;
+	off.add_target.archive = false;
 	assert_int_equal(submit(map, off).status, STATUS_OK);
 	create(map, "");
 	complete(map);
@@ -312,9 +314,8 @@ static void test_only_a_search_since_the_rebuild_of_meta_counts(void **state)
 	struct cluster_map *map = targeted();
 	const struct backup_target *target = &map->backup.targets[0];
 	const uint64_t survived = map->epoch;
-	struct backup_change search = {
-		.action = BACKUP_NOTE_SEARCH, .target.id = target->id, .stage_epoch = survived
-	};
+	struct backup_change search = { .action = BACKUP_NOTE_SEARCH,
+		.note_search = { .target = target->id, .began_epoch = survived } };
 
 	map->feature_level = FEATURE_INVENTORY;
 	meta_rebuild(map, &(struct meta_rebuild){ .survivor = map->nodes[0].id,
@@ -324,12 +325,12 @@ static void test_only_a_search_since_the_rebuild_of_meta_counts(void **state)
 				  .id_next = map->id_next + META_REBUILD_JUMP });
 	assert_int_equal(target->lost_after_epoch, survived);
 	assert_false(backup_target_is_blank(&map->backup, target));
-	backup_history_add(&search.target, 77);
+	add_to_history(search.note_search.history, 77);
 	assert_refused(submit(map, search), STATUS_CONFLICT, "since the target was searched");
-	search.stage_epoch = map->epoch;
-	search.target.revision = 2; /* The digest of other bindings. */
+	search.note_search.began_epoch = map->epoch;
+	search.note_search.ownership_digest = 2; /* The digest of other bindings. */
 	assert_refused(submit(map, search), STATUS_CONFLICT, "since the target was searched");
-	search.target.revision = 0;
+	search.note_search.ownership_digest = 0;
 	assert_int_equal(submit(map, search).status, STATUS_OK);
 	assert_true(target->lost_after_epoch == 0 && backup_history_has(target, 77));
 	free(map);
@@ -433,18 +434,18 @@ static void test_a_history_for_other_bindings_is_not_believed(void **state)
 {
 	(void)state;
 	struct cluster_map *map = targeted();
-	struct backup_target wanted = { .name = "current", .url = "file:///current", .place.text = "ap" };
+	struct backup_add_target wanted = { .name = "current", .url = "file:///current", .place.text = "ap" };
 	struct backup_ownership ownership;
 	struct meta_result result = { 0 };
 
 	meta_backup_ownership(map, &ownership);
-	wanted.revision = meta_backup_ownership_digest(&ownership);
+	wanted.ownership_digest = meta_backup_ownership_digest(&ownership);
 	assert_true(meta_backup_add_target(map, &wanted, 0, false, &result));
 	assert_false(may_hold(map, "current", "eu"));
-	wanted = (struct backup_target){
-		.name = "stale", .url = "file:///stale", .place.text = "ap", .revision = wanted.revision
+	wanted = (struct backup_add_target){
+		.name = "stale", .url = "file:///stale", .place.text = "ap", .ownership_digest = wanted.ownership_digest
 	};
-	wanted.revision ^= 2;
+	wanted.ownership_digest ^= 2;
 	assert_true(meta_backup_add_target(map, &wanted, 0, false, &result));
 	assert_true(may_hold(map, "stale", "eu"));
 	free(map);
@@ -522,7 +523,7 @@ static void test_a_home_depends_on_no_target_for_its_directory(void **state)
 	binding.subject = SUBJECT_BY_SEGMENT;
 	binding.among = bytes_text("eu");
 	assert_int_equal(apply_rules(map, NULL, 0, &binding, 1).status, STATUS_OK);
-	some.policies = bytes_of(&id, sizeof(id));
+	some.create.policies = bytes_of(&id, sizeof(id));
 	map->feature_level = FEATURE_BACKUP;
 	assert_int_equal(submit(map, some).status, STATUS_OK);
 	assert_int_equal(stream_of(map, "default", "us")->role, BACKUP_ROLE_FULL);
@@ -549,7 +550,7 @@ static void test_a_policy_has_a_limited_number_of_streams(void **state)
 	assert_refused(submit(map, naming(BACKUP_CREATE, "t0")), STATUS_CONFLICT, "limit");
 	struct backup_change off = adding("t2", "eu");
 
-	off.target.archive = false;
+	off.add_target.archive = false;
 	assert_int_equal(submit(map, off).status, STATUS_OK);
 	create(map, "t0");
 	assert_null(stream_of(map, "eu", "t2"));
@@ -567,11 +568,12 @@ static void test_a_directory_without_a_target_fails_no_backup(void **state)
 
 	binding.subject = SUBJECT_BY_SEGMENT;
 	binding.among = bytes_text("eu");
-	schedule.target.schedule.every_s = 60;
+	schedule.set_schedule.schedule.every_s = 60;
 	assert_int_equal(apply_rules(map, policies, 2, &binding, 1).status, STATUS_OK);
 	assert_int_equal(submit(map, adding("de", "eu/de")).status, STATUS_OK);
 	assert_int_equal(submit(map, schedule).status, STATUS_OK);
-	const struct backup_change due = { .action = BACKUP_START_SCHEDULED, .target.id = target_id(map, "de") };
+	const struct backup_change due = { .action = BACKUP_START_SCHEDULED,
+		.start_scheduled.target = target_id(map, "de") };
 
 	assert_int_equal(submit(map, due).status, STATUS_OK);
 	assert_int_equal(stream_of(map, "eu", "de")->role, BACKUP_ROLE_FULL);
@@ -591,9 +593,10 @@ static void test_a_new_cluster_waits_for_its_operator(void **state)
 	(void)state;
 	struct cluster_map *map = targeted();
 	struct backup_change schedule = naming(BACKUP_SET_SCHEDULE, "eu");
-	const struct backup_change due = { .action = BACKUP_START_SCHEDULED, .target.id = target_id(map, "eu") };
+	const struct backup_change due = { .action = BACKUP_START_SCHEDULED,
+		.start_scheduled.target = target_id(map, "eu") };
 
-	schedule.target.schedule.every_s = 60;
+	schedule.set_schedule.schedule.every_s = 60;
 	assert_int_equal(submit(map, schedule).status, STATUS_OK);
 	assert_int_equal(choose(map, BACKUP_BEGIN_DRILL), STATUS_CONFLICT);
 	assert_int_equal(choose(map, BACKUP_EXPECT_RESTORE), STATUS_OK);

@@ -636,7 +636,7 @@ static void test_new_policies_outlast_replica_moves(void **state)
 static void test_a_new_target_outlasts_replica_moves(void **state)
 {
 	const struct backup_change add = { BACKUP_ADD_TARGET,
-		.target = { .name = "de", .url = "file:///de", .place.text = DE } };
+		.add_target = { .name = "de", .url = "file:///de", .place.text = DE } };
 	struct backup_change_bytes storage;
 	struct change change;
 

@@ -30,7 +30,7 @@ static struct backup_change adding_store(const char *name, const char *place, ui
 {
 	struct backup_change change = adding(name, place);
 
-	change.target.fingerprint[0] = change.target.identity[0] = store;
+	change.add_target.fingerprint[0] = change.add_target.identity[0] = store;
 	return change;
 }
 
@@ -67,14 +67,16 @@ static void create_feed(struct cluster_map *in, const char *name, const char *ho
 static struct meta_result try_adopting(struct cluster_map *by, const struct cluster_map *predecessor)
 {
 	static uint8_t encoded[32 << 10], storage[sizeof(struct backup_change_bytes) + sizeof(encoded)];
-	struct backup_change adoption = { .action = BACKUP_ADD_ANCESTORS, .ancestors = predecessor->lineage };
+	struct backup_change adoption = { .action = BACKUP_ADD_ANCESTORS,
+		.add_ancestors.ancestors = predecessor->lineage };
 	struct packer packer;
 	struct change change;
 
-	memcpy(adoption.ancestors.at[adoption.ancestors.count++].cluster, predecessor->cluster, LINEAGE_ID_SIZE);
+	memcpy(adoption.add_ancestors.ancestors.at[adoption.add_ancestors.ancestors.count++].cluster,
+		predecessor->cluster, LINEAGE_ID_SIZE);
 	pack_init(&packer, encoded, sizeof(encoded));
 	inheritance_encode(predecessor, false, &packer);
-	adoption.inheritance = pack_result(&packer);
+	adoption.add_ancestors.inheritance = pack_result(&packer);
 	backup_change_wrap_large(&adoption, storage, &change);
 	return apply(by, &change);
 }
@@ -121,7 +123,7 @@ static void give_up(const char *policy)
 {
 	struct backup_change change = { .action = BACKUP_GIVE_UP_POLICY };
 
-	snprintf(change.unrestored, sizeof(change.unrestored), "%s", policy);
+	snprintf(change.give_up_policy.name, sizeof(change.give_up_policy.name), "%s", policy);
 	accept(map, change);
 	assert_refused(submit(map, change), STATUS_NOT_FOUND, "waiting to be restored");
 }
@@ -215,7 +217,7 @@ static void test_a_target_gets_its_records_again_only_on_request(void **state)
 	(void)state;
 	accept(map, again);
 	assert_int_equal(backup_target_by_name(&map->backup, "eu")->times_readded, 0);
-	again.target.times_readded = 1;
+	again.add_target.resend_records = true;
 	accept(map, again);
 	accept(map, again);
 	assert_int_equal(backup_target_by_name(&map->backup, "eu")->times_readded, 2);
@@ -236,7 +238,8 @@ static bool keeps_records(const struct cluster_map *in)
 
 static bool has_lost_erasures(const struct cluster_map *in, uint8_t store, uint64_t began_us)
 {
-	const struct backup_target target = adding_store("any", "us", store).target;
+	const struct backup_change change = adding_store("any", "us", store);
+	const struct backup_target target = backup_addition_target(&change.add_target);
 
 	return removed_target_lost_erasures(&in->inventory->removed, &target, began_us << BACKUP_VERSION_SHIFT);
 }
@@ -253,12 +256,12 @@ static void test_a_removed_target_is_remembered_until_it_is_writable_again(void 
 	accept(lost, adding_store("us", "us/us-east-1", OTHER_STORE));
 	lost = reopened(lost);
 	assert_true(keeps_records(lost));
-	again.target.fingerprint[0] = ROTATED;
-	again.target.read_only = true;
+	again.add_target.fingerprint[0] = ROTATED;
+	again.add_target.read_only = true;
 	accept(lost, again);
 	assert_true(keeps_records(lost));
 	accept(lost, naming(BACKUP_REMOVE_TARGET, "renamed"));
-	again.target.read_only = false;
+	again.add_target.read_only = false;
 	accept(lost, again);
 	assert_int_equal(lost->inventory->removed.count, 0);
 }
@@ -288,7 +291,7 @@ static void test_a_full_list_of_removed_targets_distrusts_old_backups(void **sta
 		struct backup_change used = adding_store("used", "us", (uint8_t)(ROTATED + i));
 
 		assert_false(has_lost_erasures(map, ROTATED, NOON));
-		used.target.history[0] = 1;
+		used.add_target.history[0] = 1;
 		accept(map, used);
 		assert_int_equal(submit_at(map, naming(BACKUP_REMOVE_TARGET, "used"), NOON + i).status, STATUS_OK);
 	}
@@ -314,12 +317,12 @@ static void test_a_successor_distrusts_a_removed_target(void **state)
 static void test_released_records_mark_every_copy_of_a_target(void **state)
 {
 	struct backup_change release = { .action = BACKUP_RELEASE_RECORDS,
-		.target.id = target_id(lost, "us"),
-		.cut = (uint64_t)NOON << BACKUP_VERSION_SHIFT };
+		.release_records = {
+			.target = target_id(lost, "us"), .version = (uint64_t)NOON << BACKUP_VERSION_SHIFT } };
 
 	(void)state;
 	accept(lost, release);
-	release.cut = 1;
+	release.release_records.version = 1;
 	assert_refused(submit(lost, release), STATUS_CONFLICT, "that mark already");
 	accept(lost, adding_store("snapshot", "us/us-east-1", US_STORE));
 	lost = reopened(lost);
@@ -351,7 +354,7 @@ static void remove_holder_of(uint64_t policy, uint8_t store)
 {
 	struct backup_change used = adding_store("used", "us", store);
 
-	backup_history_add(&used.target, policy);
+	add_to_history(used.add_target.history, policy);
 	accept(map, used);
 	accept(map, naming(BACKUP_REMOVE_TARGET, "used"));
 }
@@ -451,19 +454,19 @@ static void test_an_exact_key_is_traced_only_if_both_maps_bind_it(void **state)
 static void test_a_current_search_replaces_an_assumed_history_once(void **state)
 {
 	struct backup_change used = adding_store("us", "us/us-east-1", US_STORE);
-	struct backup_change search = { .action = BACKUP_NOTE_SEARCH, .stage_epoch = map->epoch };
+	struct backup_change search = { .action = BACKUP_NOTE_SEARCH, .note_search.began_epoch = map->epoch };
 
 	(void)state;
 	adopt(map, lost);
 	restore("eu", lost);
 	accept(map, naming(BACKUP_REMOVE_TARGET, "us"));
-	memset(used.target.history, UINT8_MAX, sizeof(used.target.history));
+	memset(used.add_target.history, UINT8_MAX, sizeof(used.add_target.history));
 	accept(map, used);
 	assert_false(keeps_records(map));
 	assert_true(map->inventory->removed.count == 1 && removed_target_may_hold(map->inventory->removed.at, 0));
-	search.target.id = target_id(map, "us");
+	search.note_search.target = target_id(map, "us");
 	assert_refused(submit(map, search), STATUS_CONFLICT, "since the target was searched");
-	search.stage_epoch = map->epoch;
+	search.note_search.began_epoch = map->epoch;
 	accept(map, search);
 	assert_false(may_hold("us", "eu"));
 	assert_false(backup_target_is_blank(&map->backup, backup_target_by_name(&map->backup, "us")));
@@ -627,7 +630,8 @@ static void test_only_a_whole_and_complete_restore_counts(void **state)
 	struct restore_change report = begin_restore("eu", lost, RESTORE_ALL);
 
 	assert_true(inventory_policy_by_name(map, "eu")->begun);
-	assert_refused(submit(map, (struct backup_change){ .action = BACKUP_GIVE_UP_POLICY, .unrestored = "eu" }),
+	assert_refused(
+		submit(map, (struct backup_change){ .action = BACKUP_GIVE_UP_POLICY, .give_up_policy.name = "eu" }),
 		STATUS_CONFLICT, "is restoring");
 	report.task.progress.counts[RESTORE_REFUSED] = 1;
 	restore_step(report);
@@ -703,10 +707,10 @@ static void test_no_other_store_takes_the_place_of_an_absent_target(void **state
 	(void)state;
 	adopt(map, lost);
 	assert_refused(submit(map, change), STATUS_CONFLICT, "does not lead to target us");
-	strcpy(change.target.name, "renamed");
+	strcpy(change.add_target.name, "renamed");
 	assert_refused(submit(map, change), STATUS_CONFLICT, "does not lead to target us");
 	change = adding_store("us", "us/us-east-1", US_STORE);
-	change.target.fingerprint[0] = ROTATED;
+	change.add_target.fingerprint[0] = ROTATED;
 	accept(map, change);
 	assert_int_equal(map->inventory->target_count, 0);
 }
@@ -738,7 +742,7 @@ static void test_the_wrong_volume_in_a_mount_point_is_detached(void **state)
 	struct backup_change foreign = adding_store("us", "us/us-east-1", OTHER_STORE);
 
 	(void)state;
-	memset(foreign.target.history, UINT8_MAX, sizeof(foreign.target.history));
+	memset(foreign.add_target.history, UINT8_MAX, sizeof(foreign.add_target.history));
 	accept(map, foreign);
 	adopt(map, lost);
 	assert_null(backup_target_by_name(&map->backup, "us"));
@@ -822,10 +826,10 @@ static void test_an_identity_is_learned_once_and_only_at_level_4(void **state)
 	accept(map, adding("old", "eu/se"));
 	const uint64_t digest = settings_digest(map);
 	struct backup_change seen = { .action = BACKUP_NOTE_IDENTITY,
-		.target = { .id = target_id(map, "old"), .revision = 2, .identity = { 9 } } };
+		.note_identity = { .target = target_id(map, "old"), .revision = 2, .identity = { 9 } } };
 
 	assert_refused(submit(map, seen), STATUS_CONFLICT, "has changed");
-	seen.target.revision = 1;
+	seen.note_identity.revision = 1;
 	map->feature_level = FEATURE_LINEAGE;
 	assert_refused(submit(map, seen), STATUS_INVALID, "malformed");
 	assert_refused(submit(map, adding_store("us", "us/us-east-1", US_STORE)), STATUS_INVALID, "malformed");

@@ -296,21 +296,23 @@ static void random_backup(struct prng *prng, const struct cluster_map *map, stru
 	static struct backup_change_bytes storage;
 	const struct backup_state *state = &map->backup;
 	const unsigned which = (unsigned)prng_below(prng, 3);
-	struct backup_change backup = { .action = (uint8_t)(1 + prng_below(prng, BACKUP_ACTION_LAST)),
-		.target = { .archive = prng_chance(prng, 800000), .schedule.every_s = 1 },
+	uint8_t action = (uint8_t)(1 + prng_below(prng, BACKUP_ACTION_LAST));
+	struct backup_slots slots = { .target = { .archive = prng_chance(prng, 800000), .schedule.every_s = 1 },
 		.run = state->run.id,
 		.stage_epoch = state->run.stage_epoch,
 		.cut = 1 };
 	if (prng_chance(prng, 500000))
-		backup.action = state->target_count < 2 ? BACKUP_ADD_TARGET
-				: state->run.id == 0	? BACKUP_CREATE
-							: (uint8_t)(BACKUP_BEGIN_SEAL + state->run.stage - BACKUP_SCAN);
-	if (backup.action != BACKUP_CREATE)
-		backup.target.name[0] = (char)('a' + which);
-	snprintf(backup.target.url, sizeof(backup.target.url), "file:///%u", which);
-	strcpy(backup.target.place.text, places[which]);
-	backup.target.id = which < state->target_count ? state->targets[which].id : 0;
-	backup.stream = which < state->stream_count ? state->streams[which].id : 0;
+		action = state->target_count < 2 ? BACKUP_ADD_TARGET
+			 : state->run.id == 0	 ? BACKUP_CREATE
+						 : (uint8_t)(BACKUP_BEGIN_SEAL + state->run.stage - BACKUP_SCAN);
+	if (action != BACKUP_CREATE)
+		slots.target.name[0] = (char)('a' + which);
+	snprintf(slots.target.url, sizeof(slots.target.url), "file:///%u", which);
+	strcpy(slots.target.place.text, places[which]);
+	slots.target.id = which < state->target_count ? state->targets[which].id : 0;
+	slots.stream = which < state->stream_count ? state->streams[which].id : 0;
+	const struct backup_change backup = backup_change_from_slots(action, &slots);
+
 	backup_change_wrap(&backup, &storage, change);
 }
 

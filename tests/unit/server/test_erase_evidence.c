@@ -649,9 +649,9 @@ static void add_target(const char *name, bool read_only)
 	static struct change change;
 
 	backup = (struct backup_change){ .action = BACKUP_ADD_TARGET,
-		.target = { .place.text = "eu", .read_only = read_only } };
-	snprintf(backup.target.name, sizeof(backup.target.name), "%s", name);
-	snprintf(backup.target.url, sizeof(backup.target.url), "file:///unused/%s", name);
+		.add_target = { .place.text = "eu", .read_only = read_only } };
+	snprintf(backup.add_target.name, sizeof(backup.add_target.name), "%s", name);
+	snprintf(backup.add_target.url, sizeof(backup.add_target.url), "file:///unused/%s", name);
 	backup_change_wrap(&backup, &storage, &change);
 	change_map(&change);
 }
@@ -964,13 +964,13 @@ static void prune_next_month(struct hosted *replica)
 static struct backup_target add_used_target(const char *name)
 {
 	static struct backup_change add = { .action = BACKUP_ADD_TARGET,
-		.target = { .place.text = "eu", .history = { 1 } } };
+		.add_target = { .place.text = "eu", .history = { 1 } } };
 	static struct backup_change_bytes storage;
 	static struct change change;
 
-	snprintf(add.target.name, sizeof(add.target.name), "%s", name);
-	snprintf(add.target.url, sizeof(add.target.url), "file:///unused/%s", name);
-	snprintf((char *)add.target.fingerprint, sizeof(add.target.fingerprint), "%s", name);
+	snprintf(add.add_target.name, sizeof(add.add_target.name), "%s", name);
+	snprintf(add.add_target.url, sizeof(add.add_target.url), "file:///unused/%s", name);
+	snprintf((char *)add.add_target.fingerprint, sizeof(add.add_target.fingerprint), "%s", name);
 	backup_change_wrap(&add, &storage, &change);
 	change_map(&change);
 	return map()->backup.targets[map()->backup.target_count - 1];
