@@ -314,14 +314,22 @@ static bool search_log(struct access_query *query, struct log_source *source, co
 	return true;
 }
 
-static bool is_signed_in(
-	struct chain *chain, const struct log_search *search, struct bytes text, struct bytes signature)
+/* Whether a certificate in the ledger made the signature. If its CA is unknown, that is a gap, and signature_valid
+ * stays false. */
+static bool is_signed_in(struct chain *chain, struct log_search *search, struct bytes text, struct bytes signature)
 {
 	if (place_equal(&chain->place, search->source->place))
-		chain_judge(chain, &search->query->trusted);
-	for (uint32_t i = 0; i < chain->certificate_count; i++)
-		if (certificate_signed(chain->certificates[i].certificate, text, signature) == STATUS_OK)
-			return true;
+		chain_judge_in_cluster(chain, &search->query->trusted, search->query->map,
+			search->source->gone_us != 0 || search->query->ancestor != NULL);
+	for (uint32_t i = 0; i < chain->certificate_count; i++) {
+		if (certificate_signed(chain->certificates[i].certificate, text, signature) != STATUS_OK)
+			continue;
+		search->signature_valid = !chain->certificates[i].has_unknown_ca;
+		if (!search->signature_valid)
+			add_gap(search, (struct gap){ "unverified", "the node's CA is unknown; pass it with --cas", 0,
+						search->source->gone_us });
+		return true;
+	}
 	return false;
 }
 
@@ -350,11 +358,9 @@ static bool verify_signature(struct log_search *search)
 
 	chain_init(&chain);
 	const bool read = source_ledger(query->session, source, &chain);
-	const bool valid = read && is_signed_in(&chain, search, text, signature);
-	if (read && !valid)
+	if (read && !is_signed_in(&chain, search, text, signature))
 		add_finding(
 			search, "signature", "the head in meta is not signed by a certificate in the node's ledger");
-	search->signature_valid = valid;
 	chain_free(&chain);
 	return read;
 }
@@ -483,12 +489,12 @@ static bool verify_index(struct log_search *node, const struct log_index *index)
 	chain_init(&chain);
 	const enum archive_result result = archive_ledger(source->archive, source->archived, &chain, source->why);
 
-	node->signature_valid = result == ARCHIVE_READ && is_signed_in(&chain, node, log_index_text(index, digest),
-								  bytes_of(index->signature, index->signature_size));
+	const bool is_signed = result == ARCHIVE_READ && is_signed_in(&chain, node, log_index_text(index, digest),
+								 bytes_of(index->signature, index->signature_size));
 	chain_free(&chain);
 	if (result == ARCHIVE_DAMAGED)
 		add_finding(node, "damaged", source->why);
-	else if (result == ARCHIVE_READ && !node->signature_valid)
+	else if (result == ARCHIVE_READ && !is_signed)
 		add_finding(node, "signature", "the archive is not signed by a certificate in the node's ledger");
 	note_altered(node, index->altered_us);
 	return result != ARCHIVE_UNREADABLE;

@@ -36,7 +36,7 @@ static void judge_copy(const struct auditing *auditing, struct audited *audited,
 		(struct kept_head){ index->node, index->incarnation, audited->gone_us, index->place, index->ledger };
 	audited->head = &audited->archived;
 	audited->chain.read_us = index->ledger.time_us;
-	chain_judge(&audited->chain, &auditing->trusted);
+	auditing_judge(auditing, audited);
 	chain_judge_head(&audited->chain, audited->head);
 	if (audit_node(audited->chain.audit, cluster) == 0 || memcmp(cluster, index->cluster, sizeof(cluster)) != 0)
 		chain_find(&audited->chain, 0, "identity", "this ledger belongs to another cluster");
@@ -79,6 +79,8 @@ static void read_node(struct auditing *auditing, struct archive *archive, struct
 	judge_copy(auditing, audited, copy->index);
 	if (in_meta != NULL && in_meta->head.at.sequence <= audited->chain.at.sequence)
 		chain_judge_head(&audited->chain, in_meta);
+	if (audited->chain.unknown_ca_at != 0)
+		return;
 	audited->gap_from_us = copy->index->ledger.time_us;
 	audited->has_gap =
 		!is_final(audited, in_meta) && (audited->gone_us == 0 || audited->gap_from_us < audited->gone_us);
@@ -170,24 +172,21 @@ struct auditing *auditing_of_ancestor(struct auditing *own, const struct ancesto
 	const struct invocation *invocation = own->session.invocation;
 	struct archive archive = { .session = &own->session, .cluster = ancestor->cluster };
 	struct auditing *auditing = calloc(1, sizeof(*auditing));
-	const char *cas = flag_text(invocation, "cas");
 
 	if (auditing == NULL)
 		abort();
 	auditing->ancestor = ancestor;
-	if (cas != NULL)
-		(void)trusted_load(invocation, cas, &auditing->trusted); /* It has been read once before. */
 	archive_load(&archive);
-	if (archive.map != NULL) {
-		trusted_add_map(archive.map, &auditing->trusted);
+	auditing->map = archive.map;
+	/* The file has been read once before. */
+	(void)trusted_load_with_map(invocation, flag_text(invocation, "cas"),
+		archive.map != NULL ? archive.map : own->map, &auditing->trusted);
+	if (archive.map != NULL)
 		auditing->forgotten_us = audit_forgotten_us(archive.map);
-	} else {
-		trusted_add_map(own->map, &auditing->trusted);
-	}
 	add_nodes(auditing, &archive);
 	for (uint32_t i = 0; i < auditing->count; i++)
 		read_node(auditing, &archive, &auditing->at[i]);
-	auditing->map = auditing->archived_map = archive.map;
+	auditing->archived_map = archive.map;
 	archive.map = NULL;
 	archive_free(&archive);
 	return auditing;

@@ -3,6 +3,7 @@
 
 #include <assert.h>
 #include <errno.h>
+#include <limits.h>
 #include <openssl/pem.h>
 #include <openssl/x509.h>
 #include <stdio.h>
@@ -20,17 +21,24 @@ enum { WHY_SIZE = 192 };
 
 /* --- authorities ------------------------------------------------------------------------------------- */
 
-int trusted_load(const struct invocation *invocation, const char *path, struct trusted *trusted)
+/* Reads up to `limit` certificates. Returns the cause to report if there are none. */
+static const char *trusted_read(const char *path, unsigned limit, struct trusted *trusted)
 {
 	BIO *file = pem_open(path);
 	const char *problem = file == NULL ? strerror(errno) : "no PEM certificate found";
 	X509 *ca;
 
 	memset(trusted, 0, sizeof(*trusted));
-	while (file != NULL && trusted->count <= TRUSTED_FILE_MAX &&
-		(ca = PEM_read_bio_X509(file, NULL, NULL, NULL)) != NULL)
+	while (file != NULL && trusted->count < limit && (ca = PEM_read_bio_X509(file, NULL, NULL, NULL)) != NULL)
 		trusted->at[trusted->count++].certificate = ca;
 	BIO_free(file);
+	return problem;
+}
+
+int trusted_load(const struct invocation *invocation, const char *path, struct trusted *trusted)
+{
+	const char *problem = trusted_read(path, TRUSTED_FILE_MAX + 1, trusted);
+
 	if (trusted->count > TRUSTED_FILE_MAX) {
 		trusted_free(trusted);
 		return fail(invocation, "DOM-D003", "there are too many CA certificates",
@@ -48,10 +56,10 @@ static void trusted_add(struct trusted *trusted, const uint8_t *der, uint32_t si
 	X509 *ca = trusted->count == TRUSTED_MAX || size == 0 ? NULL : d2i_X509(NULL, &der, (long)size);
 
 	if (ca != NULL)
-		trusted->at[trusted->count++] = (struct trusted_authority){ ca, until_epoch };
+		trusted->at[trusted->count++] = (struct trusted_authority){ ca, until_epoch, false };
 }
 
-void trusted_add_map(const struct cluster_map *map, struct trusted *trusted)
+static void trusted_add_map(const struct cluster_map *map, struct trusted *trusted)
 {
 	for (uint32_t i = 0; i < map->region_count; i++) {
 		const struct map_region *region = &map->regions[i];
@@ -65,6 +73,55 @@ void trusted_add_map(const struct cluster_map *map, struct trusted *trusted)
 			map->retired[i].until_epoch);
 }
 
+static bool has_key(const struct trusted_authority *authority, const uint8_t key[SHA256_SIZE])
+{
+	uint8_t own[SHA256_SIZE];
+
+	return certificate_spki_sha256(authority->certificate, own) == STATUS_OK && memcmp(own, key, SHA256_SIZE) == 0;
+}
+
+static bool trusted_has_key(const struct trusted *trusted, const uint8_t key[SHA256_SIZE])
+{
+	for (unsigned i = 0; i < trusted->count; i++)
+		if (has_key(&trusted->at[i], key))
+			return true;
+	return false;
+}
+
+/* cas.pem keeps replaced CAs, even stolen ones. The map's entry for such a key stays the only one, since it has the
+ * epoch from which the CA no longer counts. */
+static void trusted_take_fallbacks(struct trusted *from, struct trusted *trusted)
+{
+	for (unsigned i = 0; i < from->count; i++) {
+		X509 *ca = from->at[i].certificate;
+		uint8_t key[SHA256_SIZE];
+
+		assert(trusted->count < TRUSTED_MAX);
+		if (certificate_spki_sha256(ca, key) == STATUS_OK && !trusted_has_key(trusted, key))
+			trusted->at[trusted->count++] = (struct trusted_authority){ ca, .is_fallback = true };
+		else
+			X509_free(ca);
+	}
+	from->count = 0;
+}
+
+int trusted_load_with_map(
+	const struct invocation *invocation, const char *cas, const struct cluster_map *map, struct trusted *trusted)
+{
+	struct trusted fallbacks = { 0 };
+	char path[PATH_MAX];
+
+	assert(trusted->count == 0 && invocation->certs != NULL);
+	const int code = cas != NULL ? trusted_load(invocation, cas, trusted) : EXIT_OK;
+
+	snprintf(path, sizeof(path), "%s/cas.pem", invocation->certs);
+	if (cas == NULL) /* Most audits need none of these, so a problem with the file must not stop them. */
+		(void)trusted_read(path, TRUSTED_FILE_MAX, &fallbacks);
+	trusted_add_map(map, trusted);
+	trusted_take_fallbacks(&fallbacks, trusted);
+	return code;
+}
+
 void trusted_free(struct trusted *trusted)
 {
 	for (unsigned i = 0; i < trusted->count; i++)
@@ -72,42 +129,49 @@ void trusted_free(struct trusted *trusted)
 	trusted->count = 0;
 }
 
-bool trusted_certificate(const struct trusted *trusted, X509 *certificate, const struct place *place,
-	const uint8_t issuer[SHA256_SIZE], uint64_t map_epoch, const char **why)
+enum certificate_trust { CERTIFICATE_TRUSTED, CERTIFICATE_CA_UNKNOWN, CERTIFICATE_REJECTED };
+
+/* A trusted certificate is that of the chain's node, and is signed with the key that the record names: that of a
+ * trusted CA of the node's region, which was pinned at the record's epoch. */
+static enum certificate_trust check_certificate(const struct chain *chain, const struct trusted *trusted,
+	X509 *certificate, const struct ledger_record *record, const char **why)
 {
+	const struct place *place = &chain->place;
+	bool ca_is_known = trusted_has_key(trusted, record->digest);
 	struct certificate_name name;
 	struct place region;
 
 	*why = "the ledger's place is not a valid node place";
 	if (place_depth(place) < 3)
-		return false;
+		return CERTIFICATE_REJECTED;
 	region = place_prefix(place, place_depth(place) - 2);
 	if (certificate_name_of(certificate, &name, why) != STATUS_OK)
-		return false;
+		return CERTIFICATE_REJECTED;
 	if (name.role != CERTIFICATE_NODE || strcmp(name.place, place->text) != 0) {
 		*why = "it does not belong to this node";
-		return false;
+		return CERTIFICATE_REJECTED;
 	}
 	*why = "it is not signed by a trusted CA of its region";
 	for (unsigned i = 0; i < trusted->count; i++) {
 		const struct trusted_authority *authority = &trusted->at[i];
 		EVP_PKEY *key = X509_get0_pubkey(authority->certificate);
-		uint8_t spki_sha256[SHA256_SIZE];
 		const char *unbound;
 
 		if (key == NULL || X509_verify(certificate, key) != 1 ||
 			certificate_check_region_ca(authority->certificate, region.text, name.cluster, &unbound) !=
 				STATUS_OK)
 			continue;
-		if (certificate_spki_sha256(authority->certificate, spki_sha256) != STATUS_OK ||
-			memcmp(spki_sha256, issuer, SHA256_SIZE) != 0)
+		ca_is_known = true;
+		if (!has_key(authority, record->digest))
 			*why = "its issuer differs from the CA recorded in the ledger";
-		else if (authority->until_epoch != 0 && map_epoch >= authority->until_epoch)
+		else if (authority->until_epoch != 0 && record->map_epoch >= authority->until_epoch)
 			*why = "its CA had already been replaced";
+		else if (authority->is_fallback && chain->origin != CHAIN_OF_FORMER_NODE)
+			return CERTIFICATE_CA_UNKNOWN;
 		else
-			return true;
+			return CERTIFICATE_TRUSTED;
 	}
-	return false;
+	return chain->origin != CHAIN_OFFLINE && !ca_is_known ? CERTIFICATE_CA_UNKNOWN : CERTIFICATE_REJECTED;
 }
 
 /* --- files ------------------------------------------------------------------------------------------- */
@@ -298,14 +362,25 @@ void chain_print_findings(FILE *out, const char *place, json_t *findings)
 	output_table(out, findings, columns, false);
 }
 
+static const struct chain_certificate *last_certificate(const struct chain *chain)
+{
+	return chain->certificate_count > 0 ? &chain->certificates[chain->certificate_count - 1] : NULL;
+}
+
 static void take_certificate(struct chain *chain, const struct ledger_record *record, const struct trusted *trusted)
 {
 	const unsigned char *at = record->body.data;
 	X509 *certificate = d2i_X509(NULL, &at, (long)record->body.size);
 	const char *why = "it is not a valid X.509 certificate";
+	const bool decodes = certificate != NULL && at == (const unsigned char *)record->body.data + record->body.size;
+	const enum certificate_trust trust =
+		decodes ? check_certificate(chain, trusted, certificate, record, &why) : CERTIFICATE_REJECTED;
+	const struct chain_certificate *last = last_certificate(chain);
 
-	if (certificate == NULL || at != (const unsigned char *)record->body.data + record->body.size ||
-		!trusted_certificate(trusted, certificate, &chain->place, record->digest, record->map_epoch, &why)) {
+	if (trust == CERTIFICATE_CA_UNKNOWN &&
+		(last == NULL || !last->has_unknown_ca || memcmp(last->issuer, record->digest, SHA256_SIZE) != 0))
+		chain->unknown_ca_at = record->sequence;
+	if (trust == CERTIFICATE_REJECTED) {
 		char what[256];
 
 		snprintf(what, sizeof(what), "the recorded certificate is not trusted: %s", why);
@@ -321,7 +396,8 @@ static void take_certificate(struct chain *chain, const struct ledger_record *re
 	}
 	struct chain_certificate *taken = &chain->certificates[chain->certificate_count++];
 	*taken = (struct chain_certificate){ .certificate = certificate,
-		.out = audit_pins(chain->audit, record->digest) ? 0 : record->sequence };
+		.out = audit_pins(chain->audit, record->digest) ? 0 : record->sequence,
+		.has_unknown_ca = trust == CERTIFICATE_CA_UNKNOWN };
 	memcpy(taken->issuer, record->digest, SHA256_SIZE);
 }
 
@@ -456,6 +532,62 @@ void chain_judge(struct chain *chain, const struct trusted *trusted)
 			return;
 	}
 	chain_end(chain);
+}
+
+/* NULL if the map has no head of the node. */
+static const struct ledger_position *head_in_map(const struct cluster_map *map, uint64_t incarnation)
+{
+	const struct ledger_position *head = NULL;
+
+	for (uint32_t i = 0; i < map->node_count; i++)
+		if (map->nodes[i].incarnation == incarnation)
+			head = &map->nodes[i].ledger.at;
+	for (uint32_t i = 0; i < map->former_count; i++)
+		if (map->formers[i].incarnation == incarnation)
+			head = &map->formers[i].ledger.at;
+	return head != NULL && head->sequence != 0 ? head : NULL;
+}
+
+/* Tells a CA that the map has forgotten from a forger's. The map forgets a region's CAs with the region, and the oldest
+ * replaced CA once its table is full. It may show neither later, so meta's head decides wherever it can. */
+static bool may_be_forgotten(const struct chain *chain, const struct cluster_map *map)
+{
+	const struct ledger_position *head = head_in_map(map, chain->incarnation);
+
+	assert(chain->unknown_ca_at != 0);
+	if (chain->origin == CHAIN_OF_MEMBER && last_certificate(chain)->has_unknown_ca)
+		return false; /* No member could connect with it. */
+	if (head != NULL && chain->unknown_ca_at > head->sequence)
+		return false;
+	if (head != NULL && head->sequence <= chain->at.sequence)
+		return memcmp(chain->positions[head->sequence - 1].hash, head->hash, SHA256_SIZE) == 0;
+	return map->retired_count == MAP_RETIRED_MAX ||
+	       (chain->origin == CHAIN_OF_FORMER_NODE && map_region_of(map, &chain->place) == NULL);
+}
+
+static void reject_unknown_cas(struct chain *chain)
+{
+	uint32_t kept = 0;
+
+	chain_find(chain, chain->unknown_ca_at, "certificate",
+		"the recorded certificate is not trusted: it is not signed by a trusted CA of its region");
+	chain->unknown_ca_at = 0;
+	for (uint32_t i = 0; i < chain->certificate_count; i++) {
+		if (chain->certificates[i].has_unknown_ca)
+			X509_free(chain->certificates[i].certificate);
+		else
+			chain->certificates[kept++] = chain->certificates[i];
+	}
+	chain->certificate_count = kept;
+}
+
+void chain_judge_in_cluster(
+	struct chain *chain, const struct trusted *trusted, const struct cluster_map *map, bool node_is_gone)
+{
+	chain->origin = node_is_gone ? CHAIN_OF_FORMER_NODE : CHAIN_OF_MEMBER;
+	chain_judge(chain, trusted);
+	if (chain->unknown_ca_at != 0 && map != NULL && !may_be_forgotten(chain, map))
+		reject_unknown_cas(chain);
 }
 
 void chain_judge_head(struct chain *chain, const struct kept_head *kept)

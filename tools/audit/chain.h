@@ -19,18 +19,18 @@ enum {
 struct trusted_authority {
 	struct x509_st *certificate;
 	uint64_t until_epoch; /* of the first map without it; 0: it is pinned, or nobody knows */
+	bool is_fallback;     /* From the default cas.pem. It counts only for nodes that have left. */
 };
 struct trusted { /* authorities, with the trust of whoever gave them */
 	unsigned count;
 	struct trusted_authority at[TRUSTED_MAX];
 };
 int trusted_load(const struct invocation *invocation, const char *file, struct trusted *trusted); /* PEM; only these */
-void trusted_add_map(const struct cluster_map *map, struct trusted *trusted); /* those that were pinned before too */
+/* For an audit of a cluster: the map's current and replaced CAs, and those in the file `cas`. If that is NULL,
+ * cas.pem of --certs stands in for it. */
+int trusted_load_with_map(
+	const struct invocation *invocation, const char *cas, const struct cluster_map *map, struct trusted *trusted);
 void trusted_free(struct trusted *trusted);
-/* The certificate is a node's of this place, signed with the key of this digest: that of a trusted authority that is
- * bound to the place, and was pinned at that epoch of the map. */
-bool trusted_certificate(const struct trusted *trusted, struct x509_st *certificate, const struct place *place,
-	const uint8_t issuer[SHA256_SIZE], uint64_t map_epoch, const char **why);
 
 struct kept_head { /* by meta */
 	uint64_t node, incarnation;
@@ -49,7 +49,9 @@ struct chain_certificate {
 	struct x509_st *certificate;
 	uint8_t issuer[SHA256_SIZE]; /* key of its authority */
 	uint64_t out;		     /* sequence of the record since which that is not pinned; 0: it is */
+	bool has_unknown_ca;	     /* No trusted CA has the key `issuer`, so the certificate is unverified. */
 };
+enum chain_origin { CHAIN_OFFLINE, CHAIN_OF_MEMBER, CHAIN_OF_FORMER_NODE };
 struct chain {
 	uint64_t incarnation;
 	struct place place;
@@ -60,6 +62,8 @@ struct chain {
 	struct audit *audit;
 	json_t *findings; /* array */
 	bool broken;	  /* A finding questions that the records are authentic, rather than what they say. */
+	enum chain_origin origin;
+	uint64_t unknown_ca_at; /* Sequence of the last record that changes to an unknown CA; 0 if none does. */
 	uint32_t certificate_count;
 	struct chain_certificate certificates[CERTIFICATES_MAX]; /* recorded, oldest first */
 	struct ledger_position *positions;			 /* behind record i + 1 */
@@ -80,6 +84,10 @@ void chain_take(struct chain *chain, const struct trusted *trusted, const struct
 void chain_end(struct chain *chain); /* after the last */
 /* Reads all records: the chain, the rules, the certificates. */
 void chain_judge(struct chain *chain, const struct trusted *trusted);
+/* As chain_judge(), for a node of the cluster with this map, which is NULL if it could not be read. A CA that the map
+ * may have forgotten is no finding: it sets unknown_ca_at, and the caller must report the ledger as unverified. */
+void chain_judge_in_cluster(
+	struct chain *chain, const struct trusted *trusted, const struct cluster_map *map, bool node_is_gone);
 /* This head is of this chain, and signed by its node. */
 void chain_judge_head(struct chain *chain, const struct kept_head *kept);
 void chain_find(struct chain *chain, uint64_t sequence, const char *kind, const char *what);

@@ -341,13 +341,10 @@ static void search_nodes(struct access_query *query, struct sources *sources)
 
 static int load_trusted(struct access_query *query)
 {
-	const char *cas = flag_text(query->session->invocation, "cas");
+	const struct invocation *invocation = query->session->invocation;
 
 	trusted_free(&query->trusted);
-	const int code = cas != NULL ? trusted_load(query->session->invocation, cas, &query->trusted) : EXIT_OK;
-
-	trusted_add_map(query->map, &query->trusted);
-	return code;
+	return trusted_load_with_map(invocation, flag_text(invocation, "cas"), query->map, &query->trusted);
 }
 
 /* Nodes that have an archive although the newest map that could be read lacks them. */

@@ -289,8 +289,12 @@ static int load_copies(const struct invocation *invocation, struct auditing *aud
 		if (audited == auditing->at + auditing->count || audited->read)
 			return fail(invocation, "DOM-D003", "--copy is not from a missing node of this cluster",
 				"pass the data directory of an unreachable or decommissioned node", "%s", directory);
+		const struct place place = audited->chain.place; /* Meta's, so the files cannot claim another region. */
+
 		chain_free(&audited->chain);
 		chain_init(&audited->chain);
+		audited->chain.incarnation = incarnation;
+		audited->chain.place = place;
 		code = source_load_ledger(invocation, directory, &audited->chain);
 		if (code != EXIT_OK)
 			return code;
@@ -330,19 +334,18 @@ static int begin_with_files(const struct invocation *invocation, struct auditing
 /* The heads come first: a ledger that is read later goes at least as far. */
 static int begin_with_cluster(const struct invocation *invocation, struct auditing *auditing)
 {
-	const char *cas = flag_text(invocation, "cas");
 	int code = session_open_with_map(&auditing->session, invocation, AS_ADMIN);
 
 	auditing->online = true;
-	if (code == EXIT_OK && cas != NULL) /* whom meta has forgotten */
-		code = trusted_load(invocation, cas, &auditing->trusted);
+	if (code == EXIT_OK)
+		code = trusted_load_with_map(
+			invocation, flag_text(invocation, "cas"), auditing->session.map, &auditing->trusted);
 	if (code == EXIT_OK)
 		code = heads_fetch(&auditing->session, &auditing->heads);
 	if (code != EXIT_OK)
 		return code;
 	auditing->map = auditing->session.map;
 	auditing->forgotten_us = audit_forgotten_us(auditing->map);
-	trusted_add_map(auditing->session.map, &auditing->trusted);
 	for (uint32_t i = 0; i < auditing->session.map->node_count; i++) {
 		const struct map_node *node = &auditing->session.map->nodes[i];
 		struct audited *audited = auditing_add(auditing);
@@ -374,6 +377,19 @@ static int begin_with_cluster(const struct invocation *invocation, struct auditi
 	return load_copies(invocation, auditing);
 }
 
+void auditing_judge(const struct auditing *auditing, struct audited *audited)
+{
+	if (auditing->online || auditing->ancestor != NULL)
+		chain_judge_in_cluster(&audited->chain, &auditing->trusted, auditing->map, audited->gone_us != 0);
+	else
+		chain_judge(&audited->chain, &auditing->trusted);
+	if (audited->chain.unknown_ca_at == 0)
+		return;
+	audited->has_gap = true;
+	audited->gap_from_us = 0;
+	snprintf(audited->why, sizeof(audited->why), "not verified: its CA is unknown");
+}
+
 int auditing_begin(const struct invocation *invocation, struct auditing *auditing, enum audit_source source)
 {
 	int code;
@@ -388,15 +404,11 @@ int auditing_begin(const struct invocation *invocation, struct auditing *auditin
 		code = begin_with_cluster(invocation, auditing);
 	if (code == EXIT_OK && source == AUDIT_CLUSTER_AND_FILES)
 		code = load_files(invocation, auditing, 1);
-	if (code == EXIT_OK && source == AUDIT_CLUSTER_AND_FILES && invocation->argument_count > 1)
-		code = audit_trust(invocation, &auditing->given);
 	for (uint32_t i = 0; i < auditing->count && code == EXIT_OK; i++) {
 		struct audited *audited = &auditing->at[i];
 
 		if (audited->read)
-			chain_judge(&audited->chain, audited->gone_us != 0 && auditing->given.count > 0
-							     ? &auditing->given
-							     : &auditing->trusted);
+			auditing_judge(auditing, audited);
 		for (uint32_t j = 0; j < auditing->heads.count; j++) {
 			const struct kept_head *kept = &auditing->heads.at[j];
 
@@ -429,7 +441,6 @@ static void auditing_clear(struct auditing *auditing)
 	for (uint32_t i = 0; i < auditing->count; i++)
 		chain_free(&auditing->at[i].chain);
 	trusted_free(&auditing->trusted);
-	trusted_free(&auditing->given);
 	free(auditing->archived_map);
 }
 
@@ -471,6 +482,7 @@ int auditing_report_gaps(const struct invocation *invocation, const struct audit
 int auditing_verdict(const struct invocation *invocation, const struct auditing *auditing, enum audit_holes holes)
 {
 	size_t findings = 0, unread = 0;
+	const struct audited *unverified = NULL;
 	char places[1024];
 	struct text names;
 
@@ -478,6 +490,9 @@ int auditing_verdict(const struct invocation *invocation, const struct auditing 
 	for (const struct auditing *each = auditing; each != NULL; each = each->next) {
 		for (uint32_t i = 0; i < each->count; i++) {
 			findings += json_array_size(each->at[i].chain.findings);
+			if (each->at[i].chain.unknown_ca_at != 0 &&
+				(each->at[i].gone_us == 0 || each->at[i].gone_us > auditing->since_us))
+				unverified = &each->at[i];
 			if (!each->at[i].has_gap || each->at[i].gone_us != 0)
 				continue;
 			text_add(&names, unread++ == 0 ? "" : ", ");
@@ -490,6 +505,11 @@ int auditing_verdict(const struct invocation *invocation, const struct auditing 
 				? "`domctl help DOM-L001` explains each kind"
 				: "list them with `domctl audit verify`; `domctl help DOM-L001` explains each kind",
 			"%zu finding%s", findings, findings == 1 ? "" : "s");
+	if (unverified != NULL)
+		return fail(invocation, "DOM-L002", "a ledger could not be verified",
+			"pass --cas a file with every CA certificate that its region has had, or --since with a time "
+			"after the node left",
+			"the cluster no longer has the CA of %s", unverified->chain.place.text);
 	if (unread > 0)
 		return fail(invocation, "DOM-L002", "some ledgers could not be read",
 			"copy the ledger files from those nodes, then run `domctl audit verify DATA/ledger/*.led "

@@ -24,7 +24,6 @@ struct auditing {
 	bool online;
 	struct session session; /* online */
 	struct trusted trusted;
-	struct trusted given; /* of files, beside a cluster: also of regions that the map has no more */
 	struct heads heads;
 	uint32_t count;
 	struct audited at[AUDITED_MAX];
@@ -47,6 +46,8 @@ void auditing_end(struct auditing *auditing); /* also after a failure */
 /* After the answer: was anything found, or a node of the cluster not read? The exit code, and why. */
 int auditing_verdict(const struct invocation *invocation, const struct auditing *auditing, enum audit_holes holes);
 int auditing_report_gaps(const struct invocation *invocation, const struct auditing *auditing, enum audit_holes holes);
+/* Checks a ledger that was read. If its CA is unknown, the node's whole life becomes a gap. */
+void auditing_judge(const struct auditing *auditing, struct audited *audited);
 struct audited *auditing_add(struct auditing *auditing);    /* NULL: it is full. */
 uint64_t audit_forgotten_us(const struct cluster_map *map); /* As auditing.forgotten_us. */
 /* Leaves *time_us alone if the flag is not given. Returns an exit code. */

@@ -202,7 +202,7 @@ static json_t *cluster_proof(
 	proving->policy_count = 0;
 	prove_policy(proving, shard->policy);
 	for (const struct audited *audited = auditing->at; audited < auditing->at + auditing->count; audited++) {
-		if (audited->read && audited->head != NULL)
+		if (audited->read && audited->head != NULL && audited->chain.unknown_ca_at == 0)
 			json_array_append_new(nodes, node_proof(audited, proving));
 		if (audited->has_gap || audited->head == NULL)
 			json_array_append_new(absent, absent_node(audited));

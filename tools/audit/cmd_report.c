@@ -248,6 +248,8 @@ static void page_nodes(FILE *out, const struct auditing *auditing)
 			fputs(audited->gone_us != 0 && auditing->ancestor == NULL ? "not read: decommissioned"
 										  : "not read",
 				out);
+		if (audited->chain.unknown_ca_at != 0)
+			fputs("not verified: its CA is unknown<br>", out);
 		json_array_foreach(audited->chain.findings, at, finding)
 		{
 			fputs(at == 0 ? "" : "<br>", out);

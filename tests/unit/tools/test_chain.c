@@ -194,8 +194,10 @@ static struct kept_head head_of(const struct written *written)
 	return kept;
 }
 
-/* The names of the findings, with a space behind each. */
-static const char *judged(const struct written *written, const struct kept_head *kept)
+/* The names of the findings, with a space behind each, and then "unverified" if a CA is unknown. Without a map, the
+ * check is offline. */
+static const char *judged_in(
+	const struct cluster_map *map, bool node_is_gone, const struct written *written, const struct kept_head *kept)
 {
 	static char names[1024];
 	struct chain chain;
@@ -205,7 +207,10 @@ static const char *judged(const struct written *written, const struct kept_head 
 	memcpy(copy, written->bytes, size);
 	chain_init(&chain);
 	assert_true(chain_add(&chain, copy, size, "file"));
-	chain_judge(&chain, &trusted);
+	if (map != NULL)
+		chain_judge_in_cluster(&chain, &trusted, map, node_is_gone);
+	else
+		chain_judge(&chain, &trusted);
 	if (kept)
 		chain_judge_head(&chain, kept);
 	struct text text;
@@ -214,8 +219,14 @@ static const char *judged(const struct written *written, const struct kept_head 
 		text_add(&text, field_text(json_array_get(chain.findings, i), "finding"));
 		text_add(&text, " ");
 	}
+	text_add(&text, chain.unknown_ca_at != 0 ? "unverified" : "");
 	chain_free(&chain);
 	return names;
+}
+
+static const char *judged(const struct written *written, const struct kept_head *kept)
+{
+	return judged_in(NULL, false, written, kept);
 }
 
 static struct written whole, other;
@@ -362,6 +373,116 @@ static void of_their_time(void **state)
 	authority_free(&next);
 }
 
+/* --- a CA that the map has forgotten -------------------------------------------------------------------- */
+
+/* Has no region, and one node with this head. */
+static struct cluster_map *map_with_head(bool node_is_gone, const struct kept_head *kept)
+{
+	struct cluster_map *map =
+		cluster_map_init(calloc(1, cluster_map_size(&map_limits_default)), &map_limits_default);
+
+	if (node_is_gone)
+		map->formers[map->former_count++] =
+			(struct map_former){ .incarnation = incarnation, .ledger = kept->head };
+	else
+		map->nodes[map->node_count++] = (struct map_node){ .incarnation = incarnation, .ledger = kept->head };
+	return map;
+}
+
+/* Switches to a certificate for the node's place from a CA that `trusted` lacks. */
+static void take_unknown_leaf(void)
+{
+	leaf_write(&cast.foreign, "foreign-n1", &(struct leaf_form){ .names = "DNS:n1.a.eu-west-1.ie.eu.place.acme" });
+	take_leaf(&cast.foreign, "foreign-n1");
+}
+
+/* Pins the CA of the current certificate, and records both. */
+static void write_rotation(struct written *written)
+{
+	struct ledger_record records[] = { region_of(by, NULL), certificate_record() };
+
+	write_batch(written, records, 2);
+}
+
+static void a_removed_regions_ledger_is_unverified(void **state)
+{
+	(void)state;
+	take_unknown_leaf();
+	write_ledger(&whole, 50, 3);
+	const struct kept_head kept = head_of(&whole);
+	struct cluster_map *map = map_with_head(true, &kept);
+
+	assert_string_equal(judged_in(map, true, &whole, &kept), "unverified");
+	struct ledger_record renewed = certificate_record();
+	write_batch(&whole, &renewed, 1);
+	assert_string_equal(judged_in(map, true, &whole, &kept), "unverified");
+	write_ledger(&other, 60, 3);
+	assert_string_equal(judged_in(map, true, &other, &kept), "certificate head signature ");
+
+	/* An archive may end before meta's head. Then only the region's absence explains the CA. */
+	write_ledger(&other, 50, 2);
+	assert_string_equal(judged_in(map, true, &other, NULL), "unverified");
+	assert_true(place_parse("eu/ie/eu-west-1", &map->regions[map->region_count++].site.place, NULL));
+	assert_string_equal(judged_in(map, true, &other, NULL), "certificate ");
+	assert_string_equal(judged_in(map, true, &whole, &kept), "unverified"); /* The region was added again. */
+	free(map);
+	take_leaf(&cast.eu, "eu-n1");
+}
+
+static void a_forgery_after_a_regions_removal_is_a_finding(void **state)
+{
+	(void)state;
+	write_ledger(&whole, 50, 3);
+	const struct kept_head kept = head_of(&whole);
+	struct cluster_map *map = map_with_head(true, &kept);
+
+	for (unsigned i = 0; i < trusted.count; i++)
+		trusted.at[i].is_fallback = true;
+	assert_string_equal(judged_in(map, true, &whole, &kept), "");
+	take_unknown_leaf();
+	write_rotation(&whole);
+	struct kept_head forged = head_of(&whole);
+	assert_string_equal(judged_in(map, true, &whole, &forged), "certificate signature ");
+
+	/* A short ledger whose certificate claims the real CA. */
+	by = &cast.eu;
+	digest_of(by, issuer);
+	write_ledger(&other, 60, 1);
+	forged = head_of(&other);
+	assert_string_equal(judged_in(map, true, &other, &forged), "certificate signature ");
+	for (unsigned i = 0; i < trusted.count; i++)
+		trusted.at[i].is_fallback = false;
+	free(map);
+	take_leaf(&cast.eu, "eu-n1");
+}
+
+static void only_a_members_earlier_ca_can_be_forgotten(void **state)
+{
+	(void)state;
+	take_unknown_leaf();
+	write_ledger(&whole, 50, 1);
+	struct kept_head kept = head_of(&whole);
+	struct cluster_map *map = map_with_head(false, &kept);
+
+	assert_string_equal(judged_in(map, false, &whole, &kept), "certificate signature ");
+	take_leaf(&cast.eu, "eu-n1");
+	write_rotation(&whole);
+	kept = head_of(&whole);
+	map->nodes[0].ledger = kept.head;
+	assert_string_equal(judged_in(map, false, &whole, &kept), "unverified");
+
+	/* cas.pem may have a stolen CA, so it does not vouch for a member. */
+	write_ledger(&other, 50, 1);
+	const struct kept_head other_head = head_of(&other);
+	map->nodes[0].ledger = other_head.head;
+	for (unsigned i = 0; i < trusted.count; i++)
+		trusted.at[i].is_fallback = true;
+	assert_string_equal(judged_in(map, false, &other, &other_head), "certificate signature ");
+	for (unsigned i = 0; i < trusted.count; i++)
+		trusted.at[i].is_fallback = false;
+	free(map);
+}
+
 static void no_authority_is_silently_ignored(void **state)
 {
 	(void)state;
@@ -424,6 +545,9 @@ int main(void)
 	const struct CMUnitTest tests[] = { cmocka_unit_test(in_order), cmocka_unit_test(every_byte),
 		cmocka_unit_test(another_past), cmocka_unit_test(signed_by_another),
 		cmocka_unit_test(not_its_certificate), cmocka_unit_test(of_their_time),
+		cmocka_unit_test(a_removed_regions_ledger_is_unverified),
+		cmocka_unit_test(a_forgery_after_a_regions_removal_is_a_finding),
+		cmocka_unit_test(only_a_members_earlier_ca_can_be_forgotten),
 		cmocka_unit_test(no_authority_is_silently_ignored),
 		cmocka_unit_test(any_number_of_policies_is_audited) };
 	return cmocka_run_group_tests(tests, set_up, tear_down);
