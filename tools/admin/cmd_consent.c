@@ -9,6 +9,7 @@
 #include "replication/meta/meta_proposal.h"
 #include "tools/admin/approvals.h"
 #include "tools/admin/widenings.h"
+#include "tools/cli/advice.h"
 #include "tools/cli/errors.h"
 #include "tools/cli/output.h"
 #include "tools/cli/signing.h"
@@ -60,8 +61,12 @@ static void print_proposal(const json_t *item)
 	widenings_print(item);
 }
 
+#define UNCONFIRMED_FIX                                                                                                \
+	"pass a node of your region to --endpoint and retry; if none can, review `domctl policy list` and pass "       \
+	"--force"
+
 /* A map with false rules could hide what a proposal widens, even if an administrator has signed it. */
-static int check_with_own_nodes(struct session *session, const char *failure)
+static int check_with_own_nodes(struct session *session, const char *failure, const char *fix)
 {
 	const struct map_region *region = operator_region(session->map, &session->place);
 	bool confirmed = false, contradicted = false;
@@ -80,11 +85,8 @@ static int check_with_own_nodes(struct session *session, const char *failure)
 	free(nodes);
 	if ((confirmed && !contradicted) || flag_given(session->invocation, "force"))
 		return EXIT_OK;
-	return fail(session->invocation, "DOM-O003", failure,
-		"pass a node of your region to --endpoint and retry; if none can, review `domctl policy list` and pass "
-		"--force",
-		"%s node in %s %s the rules that domctl received", contradicted ? "a" : "no", region->name,
-		contradicted ? "contradicts" : "confirms");
+	return fail(session->invocation, "DOM-O003", failure, fix, "%s node in %s %s the rules that domctl received",
+		contradicted ? "a" : "no", region->name, contradicted ? "contradicts" : "confirms");
 }
 
 int run_policy_proposals(const struct invocation *invocation)
@@ -106,7 +108,7 @@ int run_policy_proposals(const struct invocation *invocation)
 		draft_free(draft);
 	}
 	if (session.is_operator && json_array_size(items) > 0)
-		code = check_with_own_nodes(&session, "the proposals cannot be reviewed");
+		code = check_with_own_nodes(&session, "the proposals cannot be reviewed", UNCONFIRMED_FIX);
 	if (code == EXIT_OK && !output_machine(invocation, "ProposalList", session_cluster(&session), items, "id")) {
 		for (size_t i = 0; i < json_array_size(items); i++)
 			print_proposal(json_array_get(items, i));
@@ -231,7 +233,17 @@ static int approve_proposal(struct session *session, const struct proposal_id *i
 
 int approvals_give(struct session *session, const struct proposal_id *id, struct change_answer *answer)
 {
-	const int code = check_with_own_nodes(session, "nothing was approved");
+	const struct invocation *invocation = session->invocation;
+	char fix[2 * sizeof(struct shell_word) + 256], id_text[2 * sizeof(id->bytes) + 1];
+
+	/* The commands that approve along the way have no --force. */
+	hex_encode(id_text, sizeof(id_text), bytes_of(id->bytes, sizeof(id->bytes)));
+	snprintf(fix, sizeof(fix),
+		"retry once a node of that region can confirm them; if none can, its operator reviews `domctl policy "
+		"list` "
+		"and runs `domctl --endpoint %s --certs %s policy approve %s --force`",
+		shell_word(invocation->endpoint).text, shell_word(invocation->certs).text, id_text);
+	const int code = check_with_own_nodes(session, "nothing was approved", fix);
 
 	return code == EXIT_OK ? approve_proposal(session, id, answer) : code;
 }
@@ -259,7 +271,7 @@ int run_policy_approve(const struct invocation *invocation)
 
 	if (code != EXIT_OK || (code = session_open_with_map(&session, invocation, AS_OPERATOR)) != EXIT_OK)
 		return code;
-	code = check_with_own_nodes(&session, "nothing was approved");
+	code = check_with_own_nodes(&session, "nothing was approved", UNCONFIRMED_FIX);
 	if (code == EXIT_OK && !current)
 		code = approve_proposal(&session, &id, NULL);
 	else if (code == EXIT_OK && (code = send_approval(&session, session.map, &id, &answer)) == EXIT_OK)

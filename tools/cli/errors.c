@@ -69,7 +69,7 @@ const struct error_code error_codes[] = {
 	{ "DOM-O001", EXIT_CONFLICT, "the change is waiting for its owners",
 		"It lets an owned policy's data go somewhere new, so it was kept as a proposal and is not active.\n"
 		"It is applied once an operator of each owner has run `domctl policy approve`.\n"
-		"If an owner region is lost for good, its operator can approve from anywhere with `--force`.\n"
+		"If an owner region is lost for good, its operator runs `policy approve --force` from anywhere.\n"
 		"If its keys are lost too, close its policies with `read_from: []` and `write_from: []`. Their\n"
 		"data then stays where it is, and changes to other homes no longer wait for that owner. See\n"
 		"docs/operations/lost-owner.md." },
