@@ -98,10 +98,39 @@ int up_connect(struct up *up)
 	return code;
 }
 
+static bool had_node_in(const struct cluster_map *map, const struct place *region)
+{
+	for (uint32_t i = 0; i < map->former_count; i++)
+		if (place_within(&map->formers[i].place, region->text))
+			return true;
+	return false;
+}
+
+/* A region of the file that only --yes may add, or NULL. The map keeps no list of removed regions, so any that it lacks
+ * may be one. A restore adds regions in stages, and asks only about one whose nodes have left this cluster. */
+static const struct topology_region *unconfirmed_region(const struct up *up)
+{
+	const struct topology *topology = &up->file->topology;
+	const struct cluster_map *map = up->session.map;
+
+	if (map == NULL || map->policy_count == 0 || up->admin.yes)
+		return NULL;
+	for (const struct topology_region *at = topology->regions; at < topology->regions + topology->region_count;
+		at++)
+		if (map_region_find(map, at->name) == NULL && (!up->for_restore || had_node_in(map, &at->site.place)))
+			return at;
+	return NULL;
+}
+
 int up_form_cluster(struct up *up)
 {
 	const struct cluster_file *file = up->file;
+	const struct topology_region *unconfirmed = unconfirmed_region(up);
 
+	if (unconfirmed != NULL)
+		return fail(&up->admin, "DOM-A001", "the file has a region that the cluster lacks",
+			"pass --yes to add it, which admits its clients; if it was removed, delete it from the file",
+			"region %s is new, or was removed", unconfirmed->name);
 	up->changed |= up->session.map == NULL;
 	if (up->session.map == NULL)
 		deployment_progress(up->deployment, "initializing cluster %s on %s", file->name, up->admin.endpoint);
@@ -157,7 +186,12 @@ static void begin_comparison(struct up *up, const char *heading)
 
 int up_compare(struct up *up, const char *heading)
 {
+	const struct topology *topology = &up->file->topology;
+
 	begin_comparison(up, heading);
+	for (uint32_t i = 0; i < topology->region_count; i++)
+		if (map_region_find(up->session.map, topology->regions[i].name) == NULL)
+			up_difference(up, "region %s is new", topology->regions[i].name);
 	if (signing_differs(up, SIGNED_RULES_ON))
 		up_difference(up, "signed rules: off -> on");
 	if (signing_differs(up, SIGNED_RULES_OFF))
@@ -233,9 +267,13 @@ static int apply(struct up *up)
 static int reconcile(struct up *up)
 {
 	char heading[PKI_PATH_MAX];
-	int code = up_form_cluster(up);
 
 	snprintf(heading, sizeof(heading), "Differences between %s and the cluster:", up->deployment->path);
+	/* The refusal that follows asks for --yes, so it must show everything that this would apply. */
+	int code = unconfirmed_region(up) != NULL ? up_compare(up, heading) : EXIT_OK;
+
+	if (code == EXIT_OK)
+		code = up_form_cluster(up);
 	if (code == EXIT_OK)
 		code = up_backup_check(up);
 	if (code == EXIT_OK)

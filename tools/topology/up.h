@@ -53,8 +53,9 @@ struct up {
 struct cluster_file *up_without_restored_parts(const struct cluster_file *file, bool read_only);
 int up_begin(struct up *up, const struct deployment *deployment, const struct cluster_file *file);
 void up_restart_wait(struct up *up);
-int up_connect(struct up *up);	    /* To a member, or else to the first node. The session then has no map. */
-int up_form_cluster(struct up *up); /* Registers the regions, and waits for the nodes. */
+int up_connect(struct up *up); /* To a member, or else to the first node. The session then has no map. */
+/* Registers the regions, and waits for the nodes. Once the cluster has policies, adding a region needs --yes. */
+int up_form_cluster(struct up *up);
 
 /* up_succession.c */
 /* Whether the cluster is formed from whichever nodes are up. Its nodes' `join` settings then do not suffice. */

@@ -198,9 +198,6 @@ static void compare_members(struct up *up)
 	const struct cluster_file *file = up->file;
 	const struct cluster_map *map = up->session.map;
 
-	for (uint32_t i = 0; i < file->topology.region_count; i++)
-		if (map_region_find(map, file->topology.regions[i].name) == NULL)
-			up_difference(up, "region %s is new", file->topology.regions[i].name);
 	for (uint32_t i = 0; i < file->node_count; i++)
 		if (map_node_by_place(map, file->nodes[i].place.text) == NULL)
 			up_difference(up, "node %s has not joined", file->nodes[i].place.text);
