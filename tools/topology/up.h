@@ -114,6 +114,8 @@ int up_backup_find_secrets(const struct up *up);
 /* Refuses what no change can achieve: another URL, place or key for an existing target. Sets skipped_targets. */
 int up_backup_check(struct up *up);
 void up_backup_compare(struct up *up);
+/* For --check: a key file that is not its target's is a difference. Returns how many keys could not be compared. */
+uint32_t up_backup_compare_keys(struct up *up);
 /* With `policies_changed`, also sends the keys of new policies that no node can derive. */
 int up_targets_apply(struct up *up, bool policies_changed);
 /* Takes the first backup of each policy that a schedule covers, and sets the schedules. */

@@ -216,6 +216,48 @@ void up_backup_compare(struct up *up)
 		compare_target(up, &up->file->targets.at[i].target);
 }
 
+/* Returns whether the key could be compared. A check in CI may lack the secrets, which is no difference. */
+static bool compare_key(struct up *up, const struct file_target *wanted)
+{
+	static struct kept_error failure;
+	const struct backup_target *target = &wanted->target;
+	struct secret_paths paths;
+	const struct target_secrets secrets = secrets_of(up, wanted, &paths);
+	const char *obstacle = "the nodes near it are unreachable";
+
+	if (is_reachable(up, target)) {
+		errors_divert(errors_keep, &failure);
+		const int code = backup_check_keys(&up->session, target, &secrets);
+
+		errors_divert(NULL, NULL);
+		if (code == EXIT_OK)
+			return true;
+		if (strcmp(failure.error->code, "DOM-B012") == 0) {
+			up_difference(up, "backup target %s has another key than %s, which cannot restore it",
+				target->name, secrets.key_file);
+			return true;
+		}
+		obstacle = failure.why;
+	}
+	if (!up->admin.quiet)
+		fprintf(stderr, "warning: the key of backup target %s was not checked: %s\n", target->name, obstacle);
+	return false;
+}
+
+uint32_t up_backup_compare_keys(struct up *up)
+{
+	const struct file_targets *targets = &up->file->targets;
+	uint32_t unchecked = 0;
+
+	for (const struct file_target *wanted = targets->at; wanted < targets->at + targets->count; wanted++) {
+		const struct backup_target *active = active_target(up, &wanted->target);
+
+		if (active != NULL && up_target_fixed_difference(&wanted->target, active) == NULL)
+			unchecked += !compare_key(up, wanted);
+	}
+	return unchecked;
+}
+
 /* --- applying ------------------------------------------------------------------------------------------------- */
 
 static bool a_node_has_master_key(const struct cluster_map *map, const struct backup_target *target)

@@ -221,12 +221,15 @@ int up_check(struct up *up)
 
 	if (code != EXIT_OK)
 		return code;
+	const uint32_t unchecked_keys = up_backup_compare_keys(up);
+
 	compare_members(up);
 	up_policies_compare_shards(up);
 	up_report_drift(up);
 	if (up->difference_count > 0)
 		return fail(&up->admin, "DOM-P006", what, "correct the file, or apply it without --check", "%s",
 			up->heading != NULL ? "see the list above" : up->differences);
-	deployment_progress(up->deployment, "The cluster matches %s.", up->deployment->path);
+	deployment_progress(up->deployment, "The cluster matches %s%s.", up->deployment->path,
+		unchecked_keys > 0 ? ", but not every backup key was checked" : "");
 	return EXIT_OK;
 }
