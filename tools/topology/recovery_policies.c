@@ -187,7 +187,19 @@ static bool needs_more_nodes(const struct recovery *recovery)
 	       strcmp(recovery->last.error->code, "DOM-B022") == 0;
 }
 
-static void drop_unplaceable(struct recovery *recovery, const char *history, json_t *policies)
+/* The refusal of restore_check_removed_targets(). A job that fails for the same cause has begun to write. */
+static bool is_in_removed_target(const struct recovery *recovery)
+{
+	return strstr(recovery->last.what, "the backup may have erased keys") != NULL;
+}
+
+/* Whether the latest failure came before any change, and need not concern every policy. */
+static bool is_refusal_of_policy(const struct recovery *recovery)
+{
+	return needs_more_nodes(recovery) || is_in_removed_target(recovery);
+}
+
+static void drop_refused(struct recovery *recovery, const char *history, const uint8_t *cluster, json_t *policies)
 {
 	for (size_t i = json_array_size(policies); i-- > 0;) {
 		const char *policy = json_string_value(json_array_get(policies, i));
@@ -195,9 +207,14 @@ static void drop_unplaceable(struct recovery *recovery, const char *history, jso
 
 		add_flag(invocation, "policy", policy);
 		invocation->quiet = invocation->dry_run = true;
-		if (restore_check_plan(invocation) == EXIT_OK || !needs_more_nodes(recovery))
+		if (restore_check_plan(invocation) == EXIT_OK || !is_refusal_of_policy(recovery))
 			continue;
-		set(recovery->policy_problems, policy, json_string(recovery->last.why));
+		if (needs_more_nodes(recovery)) {
+			set(recovery->policy_problems, policy, json_string(recovery->last.why));
+		} else {
+			complete_advice(&recovery->last, invocation, cluster);
+			recovery_note_problem(recovery, recovery->policy_problems, policy);
+		}
 		json_array_remove(policies, i);
 	}
 }
@@ -210,8 +227,8 @@ static void restore_together(
 		return;
 	int code = restore_policies(recovery, history, cluster, all ? NULL : policies);
 
-	if (code != EXIT_OK && needs_more_nodes(recovery)) {
-		drop_unplaceable(recovery, history, policies);
+	if (code != EXIT_OK && is_refusal_of_policy(recovery)) {
+		drop_refused(recovery, history, cluster, policies);
 		code = json_array_size(policies) > 0 ? restore_policies(recovery, history, cluster, policies) : EXIT_OK;
 	}
 	if (code == EXIT_OK)
