@@ -135,7 +135,7 @@ static int check_no_erasure_lost(
 	dom_call_free(call);
 	if (intact)
 		return EXIT_OK;
-	return fail(plan->session.invocation, "DOM-B020", "the backup may have erased keys; nothing was restored",
+	return fail(plan->session.invocation, "DOM-B020", RESTORE_REMOVED_TARGET_REFUSAL,
 		"restore from another target, or see `--ignore-lost-erasures` of `domctl backup restore`",
 		LOST_ERASURES_FORMAT, target->name);
 }

@@ -106,18 +106,18 @@ static bool had_node_in(const struct cluster_map *map, const struct place *regio
 	return false;
 }
 
-/* A region of the file that only --yes may add, or NULL. The map keeps no list of removed regions, so any that it lacks
- * may be one. A restore adds regions in stages, and asks only about one whose nodes have left this cluster. */
+/* A region of the file that was removed and that only --yes may add again, or NULL. The map keeps no list of removed
+ * regions, but it remembers their nodes. */
 static const struct topology_region *unconfirmed_region(const struct up *up)
 {
 	const struct topology *topology = &up->file->topology;
 	const struct cluster_map *map = up->session.map;
 
-	if (map == NULL || map->policy_count == 0 || up->admin.yes)
+	if (map == NULL || up->admin.yes)
 		return NULL;
 	for (const struct topology_region *at = topology->regions; at < topology->regions + topology->region_count;
 		at++)
-		if (map_region_find(map, at->name) == NULL && (!up->for_restore || had_node_in(map, &at->site.place)))
+		if (map_region_find(map, at->name) == NULL && had_node_in(map, &at->site.place))
 			return at;
 	return NULL;
 }
@@ -128,9 +128,9 @@ int up_form_cluster(struct up *up)
 	const struct topology_region *unconfirmed = unconfirmed_region(up);
 
 	if (unconfirmed != NULL)
-		return fail(&up->admin, "DOM-A001", "the file has a region that the cluster lacks",
-			"pass --yes to add it, which admits its clients; if it was removed, delete it from the file",
-			"region %s is new, or was removed", unconfirmed->name);
+		return fail(&up->admin, "DOM-A001", "the file has a region that was removed",
+			"delete the region from the file, or pass --yes to add it again, which admits its clients",
+			"the nodes of region %s have left the cluster", unconfirmed->name);
 	up->changed |= up->session.map == NULL;
 	if (up->session.map == NULL)
 		deployment_progress(up->deployment, "initializing cluster %s on %s", file->name, up->admin.endpoint);

@@ -8,6 +8,7 @@
 #include "policy/map/restore_table.h"
 #include "tools/backup/control.h"
 #include "tools/cli/parse.h"
+#include "tools/restore/predecessor.h"
 #include "tools/topology/recovery.h"
 
 enum { LABEL_BYTES = 4, POLICIES_PER_RUN = GIVEN_MAX - 3 };
@@ -190,7 +191,7 @@ static bool needs_more_nodes(const struct recovery *recovery)
 /* The refusal of restore_check_removed_targets(). A job that fails for the same cause has begun to write. */
 static bool is_in_removed_target(const struct recovery *recovery)
 {
-	return strstr(recovery->last.what, "the backup may have erased keys") != NULL;
+	return strstr(recovery->last.what, RESTORE_REMOVED_TARGET_REFUSAL) != NULL;
 }
 
 /* Whether the latest failure came before any change, and need not concern every policy. */

@@ -54,7 +54,7 @@ struct cluster_file *up_without_restored_parts(const struct cluster_file *file, 
 int up_begin(struct up *up, const struct deployment *deployment, const struct cluster_file *file);
 void up_restart_wait(struct up *up);
 int up_connect(struct up *up); /* To a member, or else to the first node. The session then has no map. */
-/* Registers the regions, and waits for the nodes. Once the cluster has policies, adding a region needs --yes. */
+/* Registers the regions, and waits for the nodes. Adding a removed region again needs --yes. */
 int up_form_cluster(struct up *up);
 
 /* up_succession.c */
