@@ -243,13 +243,13 @@ bool links_limit_writes(const struct node *node, uint64_t group, uint64_t bytes)
 
 	for (unsigned i = 0; i < membership->count; i++) {
 		const struct member *member = &membership->at[i];
+		const bool is_peer = member->node != driver_leader_node(hosted->driver);
 		struct group_progress progress;
 
-		if (member->node == driver_leader_node(hosted->driver))
-			unlimited |= 1U << i;
-		else if (!group_progress(driver_group(hosted->driver), member->replica, &progress) || !progress.active)
+		if (is_peer &&
+			(!group_progress(driver_group(hosted->driver), member->replica, &progress) || !progress.active))
 			continue;
-		else if (link_limits(node, member->node, (struct flow_id){ hosted->policy, FLOW_APPENDS }, bytes))
+		if (is_peer && link_limits(node, member->node, (struct flow_id){ hosted->policy, FLOW_APPENDS }, bytes))
 			limited |= 1U << i;
 		else
 			unlimited |= 1U << i;

@@ -16,7 +16,7 @@ const struct feature_range feature_range_own = { FEATURE_NEWEST, FEATURE_NEWEST 
 static void test_clients_of_every_level_are_served(void **state)
 {
 	(void)state;
-	for (uint8_t level = 1; level < FEATURE_NEWEST; level++) {
+	for (uint8_t level = 1; level < feature_range_own.newest; level++) {
 		const struct message_hello hello = { .features = { 1, level } };
 
 		assert_int_equal(old_client_level(&hello), level);
@@ -31,7 +31,7 @@ static void test_maps_of_every_level_decode(void **state)
 	struct packer packer;
 
 	(void)state;
-	for (uint8_t level = 1; level <= FEATURE_NEWEST; level++) {
+	for (uint8_t level = 1; level <= feature_range_own.newest; level++) {
 		map->feature_level = level;
 		pack_init(&packer, encoded, sizeof(encoded));
 		cluster_map_encode(map, &packer);
