@@ -13,6 +13,7 @@
 #include "tools/restore/choice.h"
 #include "tools/restore/omissions.h"
 #include "tools/restore/settings.h"
+#include "tools/restore/survey.h"
 
 /* Its newest map that the restore has read, whatever time the data is restored to. NULL if there is none. */
 static const struct cluster_map *predecessor_of(const struct restore_plan *plan)

@@ -12,7 +12,6 @@ struct owned_bytes restore_inheritance_of(const struct restore_plan *plan);
 struct owned_bytes restore_encode_inheritance(const struct cluster_map *predecessor, bool awaited);
 /* Refuses a backup in a target that the predecessor had removed. The jobs know of that only once they write. */
 int restore_check_removed_targets(const struct restore_plan *plan);
-#define RESTORE_REMOVED_TARGET_REFUSAL "the backup may have erased keys; nothing was restored"
 /* Adds to plan->omissions, and prints the additions. */
 void restore_omit_predecessor(struct restore_plan *plan);
 

@@ -8,7 +8,6 @@
 #include "policy/map/restore_table.h"
 #include "tools/backup/control.h"
 #include "tools/cli/parse.h"
-#include "tools/restore/predecessor.h"
 #include "tools/topology/recovery.h"
 
 enum { LABEL_BYTES = 4, POLICIES_PER_RUN = GIVEN_MAX - 3 };
