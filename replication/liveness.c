@@ -27,7 +27,8 @@ struct peer {
 	uint32_t watches;
 	uint64_t watched_ns;	      /* When `watches` last rose from 0. */
 	uint32_t rtts_us[RTT_WINDOW]; /* the last ones, in turn; 0: none yet */
-	uint32_t rtt_at;	      /* where the next one goes */
+	uint32_t rtt_at;	      /* The slot of the latest one, */
+	uint64_t rtt_slot_ns;	      /* and when that slot was begun. */
 	uint64_t boot, boot_before;   /* 0: never heard */
 	uint64_t heard_ns;
 	uint64_t electable_ns; /* By then, on our clock, its wait after a restart has ended. 0: no wait is known. */
@@ -486,11 +487,19 @@ static void borrow(struct liveness *liveness, struct peer *peer, const struct me
 
 /* What holds a round trip up (a queue, a busy node, the connection's own handshake, a partition whose pings are
  * answered when it heals, many at once) only ever makes it longer: the shortest of the last few is the way itself. A
- * mean would remember a partition of seconds for many rounds, and elections wait by it. */
-static void rtt_keep(struct peer *peer, uint64_t rtt_us)
+ * mean would remember a partition of seconds for many rounds, and elections wait by it. Pongs that arrive together were
+ * delayed together, so they share one slot and cannot displace the samples from before the delay. */
+static void rtt_keep(const struct liveness *liveness, struct peer *peer, uint64_t rtt_us, uint64_t now_ns)
 {
-	peer->rtts_us[peer->rtt_at] = (uint32_t)(rtt_us < 1 ? 1 : rtt_us > UINT32_MAX ? UINT32_MAX : rtt_us);
-	peer->rtt_at = (peer->rtt_at + 1) % RTT_WINDOW;
+	const uint32_t sample_us = (uint32_t)(rtt_us < 1 ? 1 : rtt_us > UINT32_MAX ? UINT32_MAX : rtt_us);
+
+	if (peer->rtt_slot_ns == 0 || now_ns - peer->rtt_slot_ns >= liveness->config.heartbeat_us * 1000 / 2) {
+		peer->rtt_at = (peer->rtt_at + 1) % RTT_WINDOW;
+		peer->rtt_slot_ns = now_ns;
+		peer->rtts_us[peer->rtt_at] = sample_us;
+	} else if (sample_us < peer->rtts_us[peer->rtt_at]) {
+		peer->rtts_us[peer->rtt_at] = sample_us;
+	}
 }
 
 static void ponged(struct liveness *liveness, struct peer *peer, const struct message_pong *pong, uint64_t now_ns,
@@ -500,7 +509,7 @@ static void ponged(struct liveness *liveness, struct peer *peer, const struct me
 		return;
 	if (!heard(liveness, peer, pong->boot, pong->echo_ns, now_ns, out))
 		return;
-	rtt_keep(peer, (now_ns - pong->echo_ns) / 1000);
+	rtt_keep(liveness, peer, (now_ns - pong->echo_ns) / 1000, now_ns);
 
 	bool supported = false;
 	uint64_t support_us = pong->support_us;
@@ -761,6 +770,13 @@ uint32_t liveness_rtt_us(const struct liveness *liveness, uint64_t node)
 {
 	const struct peer *peer = peer_find(liveness, node);
 	return peer ? rtt_of(peer) : 0;
+}
+
+uint64_t liveness_longest_support_us(const struct liveness *liveness)
+{
+	const uint64_t max_us = liveness->config.support_max_us;
+
+	return max_us > LIVENESS_EXTENDED_MAX_US ? max_us : LIVENESS_EXTENDED_MAX_US;
 }
 
 bool liveness_drift(const struct liveness *liveness, uint64_t node, uint64_t now_ns, double *ratio)

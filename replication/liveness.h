@@ -124,6 +124,8 @@ bool liveness_watches(const struct liveness *liveness, uint64_t node);	  /* else
 bool liveness_is_new(const struct liveness *liveness, uint64_t node, uint64_t now_ns);
 /* The shortest of the last eight round trips, at most UINT32_MAX; 0: unknown. */
 uint32_t liveness_rtt_us(const struct liveness *liveness, uint64_t node);
+/* No lease of this node is ever longer, however far a peer is. */
+uint64_t liveness_longest_support_us(const struct liveness *liveness);
 /* Whether a peer is too far away for leases of support_max_us. The caller then stores LIVENESS_EXTENDED_MAX_US as the
  * wait after a restart, and allows the longer leases once that is durable. */
 bool liveness_needs_longer_support(const struct liveness *liveness);

@@ -45,7 +45,8 @@ static member_set own_set(const struct group *group)
 	return at < 0 ? 0 : (member_set)1 << at;
 }
 
-/* The longest round trip to another voter, as far as it is known. */
+/* The longest round trip to another voter, as far as it is known. One that outlasts every lease is an outage, and no
+ * reason to wait. */
 static uint64_t round_ns(const struct group *group)
 {
 	const struct membership *membership = membership_in_force(group);
@@ -54,7 +55,7 @@ static uint64_t round_ns(const struct group *group)
 	for (unsigned i = 0; i < membership->count; i++)
 		if (voters >> i & 1)
 			round_us = max_u64(round_us, liveness_rtt_us(group->config.liveness, membership->at[i].node));
-	return us_ns(round_us);
+	return us_ns(min_u64(round_us, liveness_longest_support_us(group->config.liveness)));
 }
 
 /* How many voters stand before this one. */

@@ -386,6 +386,22 @@ static void test_an_outage_is_no_round_trip(void **state)
 	pair_free(pair);
 }
 
+/* The sender gives up the connection to a paused peer, which later answers only the old pings. */
+static void test_old_pongs_do_not_displace_the_round_trip(void **state)
+{
+	(void)state;
+	struct pair *pair = pair_new();
+	run_ms(pair, 1000);
+	pair->held[B] = true;
+	run_ms(pair, 10000);
+	pair->cut[B] = true;
+	run_ms(pair, 20000);
+	pair->held[B] = false;
+	run_ms(pair, 10);
+	assert_in_range(liveness_rtt_us(pair->at[A], B), 4000, 6000);
+	pair_free(pair);
+}
+
 /* A way that has become longer is believed in once nothing shorter has been seen for eight rounds. */
 static void test_a_longer_way_is_learnt(void **state)
 {
@@ -443,6 +459,7 @@ int main(void)
 		cmocka_unit_test(test_watches_count_and_promises_stay),
 		cmocka_unit_test(test_two_strangers_come_to_terms),
 		cmocka_unit_test(test_an_outage_is_no_round_trip),
+		cmocka_unit_test(test_old_pongs_do_not_displace_the_round_trip),
 		cmocka_unit_test(test_a_longer_way_is_learnt),
 		cmocka_unit_test(test_forged_and_late_answers),
 	};
