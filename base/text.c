@@ -166,10 +166,12 @@ size_t base64_encode(char *out, size_t capacity, struct bytes bytes)
 	return at;
 }
 
+/* -1 if it is no digit. Branches would be mispredicted, and imports decode gigabytes. */
 static int base64_value(char c)
 {
-	const char *at = c ? memchr(base64_digits, c, 64) : NULL;
-	return at ? (int)(at - base64_digits) : -1;
+	const unsigned byte = (uint8_t)c, upper = byte - 'A', lower = byte - 'a', digit = byte - '0';
+	return (int)((upper < 26) * (upper + 1) + (lower < 26) * (lower + 27) + (digit < 10) * (digit + 53)) +
+	       (byte == '+') * 63 + (byte == '/') * 64 - 1;
 }
 
 bool base64_decode(void *out, size_t capacity, struct bytes text, size_t *size)

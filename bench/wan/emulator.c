@@ -3,7 +3,8 @@
  * Time: the thread asks for SCHED_FIFO and for timers without slack. A virtual processor that has slept still wakes
  * 0.1 ms late and more; so the loop learns how late, sleeps that much shorter and polls for the rest. What is due is
  * written at once when the loop comes by; how late that was goes into the link's histogram, so that a run in which the
- * machine had no time for us shows. */
+ * machine had no time for us shows. A full link with a rate limit always has a packet due, and polling for those would
+ * take a whole core from the programs under test. So the loop does not poll while such a link carries packets. */
 #define _GNU_SOURCE
 #include "bench/wan/emulator.h"
 
@@ -28,6 +29,7 @@ enum {
 	IP_DESTINATION = 16,
 	PRIORITY = 10,
 	OVERSLEEP_MAX_NS = 250000, /* later than this is a starved machine, which no early waking mends */
+	GATHER_NS = 100000,	   /* Without polling, the loop sleeps this much longer, to deliver several packets. */
 };
 
 int emulator_init(struct emulator *emulator, struct lab *lab)
@@ -110,6 +112,8 @@ static void enter(struct emulator *emulator, uint32_t from_host, const uint8_t *
 		packet->from = from;
 		packet->to = to;
 		packet->host = (uint32_t)host;
+		if (link->settings.rate_bits != 0 && due_ns[i] > emulator->limited_until_ns)
+			emulator->limited_until_ns = due_ns[i];
 	}
 }
 
@@ -174,6 +178,8 @@ static int wait_for(struct emulator *emulator, uint64_t wait_ns, struct epoll_ev
 	struct timespec timeout;
 	int count;
 
+	if (now_ns < next_ns && next_ns <= emulator->limited_until_ns)
+		wake_ns = next_ns + GATHER_NS;
 	if (wake_ns <= now_ns)
 		wait_ns = 0;
 	else if (wake_ns - now_ns < wait_ns)
