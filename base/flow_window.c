@@ -87,7 +87,8 @@ void flow_window_sample(struct flow_window *window, struct flow_sample sample, u
 	const bool has_queued = sample.delay_ns + window->limits.target_ns / 2 > allowed_ns;
 	const uint64_t estimate = estimate_of(window, sample, allowed_ns, !has_queued && !window->was_congested);
 
-	if (sample.in_flight > window->limits.min) {
+	/* A hop that many senders share may deliver less than the smallest window to each, however much they offer. */
+	if (sample.in_flight > window->limits.min || sample.offered > 2 * window->limits.min) {
 		window->period.has_queued |= has_queued;
 		window->period.late += sample.delay_ns > allowed_ns;
 		window->period.timely += sample.delay_ns <= allowed_ns;

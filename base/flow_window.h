@@ -16,6 +16,8 @@ struct flow_sample {
 	uint64_t in_flight;  /* Bytes that were in flight when it started, including its own. */
 	uint64_t delay_ns;   /* From its start to its completion. */
 	uint64_t foreign_ns; /* The part of the delay that is known to be a queue of other traffic. */
+	/* For a caller whose in_flight counts only what was delivered: all that it has outstanding. Otherwise 0. */
+	uint64_t offered;
 };
 
 struct flow_window {

@@ -129,7 +129,9 @@ static void note_outcome(struct send_window *window, const struct sent_write *wr
 		window->large_until_ns = least(window->large_until_ns, now_ns + VALUE_SIZE_MAX * window->ns_per_byte);
 	}
 	flow_window_sample(&window->flow,
-		(struct flow_sample){ .in_flight = window->delivered - write->delivered, .delay_ns = delay_ns },
+		(struct flow_sample){ .in_flight = window->delivered - write->delivered,
+			.delay_ns = delay_ns,
+			.offered = window->in_flight },
 		now_ns);
 }
 

@@ -38,7 +38,7 @@ void restore_window_sample(struct restore_window *window, size_t batch_bytes, ui
 
 	if (took_ns < window->fastest_ns)
 		window->fastest_ns = took_ns;
-	if (took_ns < window->fastest_ns + window->fastest_ns / 2 + QUEUE_DELAY_NS)
+	if (took_ns < window->fastest_ns + window->fastest_ns / 2 + QUEUE_DELAY_NS || took_ns < 2 * window->fastest_ns)
 		window->bytes += step;
 	else
 		window->bytes -= step < window->bytes ? step : window->bytes;

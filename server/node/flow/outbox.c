@@ -514,8 +514,9 @@ void outbox_mark_answered(struct outbox *outbox, const struct message_mark *repl
 	if (reply->epoch != outbox->epoch || !lane_confirm(lane, reply, outbox->window.base_ns, now_ns))
 		return;
 	flow_window_sample(&outbox->window,
-		(struct flow_sample){
-			reply->in_flight, now_ns - reply->sent_ns, return_queue_ns(outbox, reply, now_ns) },
+		(struct flow_sample){ .in_flight = reply->in_flight,
+			.delay_ns = now_ns - reply->sent_ns,
+			.foreign_ns = return_queue_ns(outbox, reply, now_ns) },
 		now_ns);
 	note_proven_bytes(outbox, reply->in_flight, now_ns);
 	if (lane->is_bulk) {

@@ -122,8 +122,8 @@ bool copy_link_is_congested(const struct copy_link *link)
 
 static void measure_delay(struct copy_link *link, const struct copy_batch *batch, uint64_t now_ns)
 {
-	flow_window_sample(
-		&link->pace, (struct flow_sample){ batch->queued_bytes, now_ns - batch->sent_ns, 0 }, now_ns);
+	flow_window_sample(&link->pace,
+		(struct flow_sample){ .in_flight = batch->queued_bytes, .delay_ns = now_ns - batch->sent_ns }, now_ns);
 }
 
 static void start_over(struct node *node, struct copy_link *link, uint64_t pause_ns)

@@ -344,7 +344,8 @@ static void driver_snapshot_acked(struct driver *driver, const struct message *m
 	const struct chunk_out *chunk = chunk_at(out, ack->sequence);
 	if (ack->sequence > 0 && chunk->sent_ns != 0 && !chunk->resent) /* Chunk 0 is acknowledged before its write. */
 		flow_window_sample(&out->window,
-			(struct flow_sample){ chunk->in_flight, time.now_ns - chunk->sent_ns, 0 }, time.now_ns);
+			(struct flow_sample){ .in_flight = chunk->in_flight, .delay_ns = time.now_ns - chunk->sent_ns },
+			time.now_ns);
 	release_chunks(out, ack->sequence + 1);
 	restart_timer(driver, out);
 	out_pump(driver, out);

@@ -36,7 +36,7 @@ static uint64_t saturate(struct hop *hop, uint64_t ms)
 		rtt_ns = (drain_ns > hop->delay_ns ? drain_ns : hop->delay_ns) + hop->foreign_ns;
 		hop->now_ns += rtt_ns;
 		flow_window_sample(
-			&hop->window, (struct flow_sample){ hop->window.bytes, rtt_ns, hop->foreign_ns }, hop->now_ns);
+			&hop->window, (struct flow_sample){ hop->window.bytes, rtt_ns, hop->foreign_ns, 0 }, hop->now_ns);
 	}
 	return rtt_ns / MS_NS;
 }
@@ -91,7 +91,7 @@ static void ignores_one_pause(void **state)
 	saturate(&hop, 3000);
 	const uint64_t before = hop.window.bytes;
 
-	flow_window_sample(&hop.window, (struct flow_sample){ before, 500 * MS_NS, 0 }, hop.now_ns);
+	flow_window_sample(&hop.window, (struct flow_sample){ before, 500 * MS_NS, 0, 0 }, hop.now_ns);
 	for (unsigned i = 0; i < 10; i++) {
 		saturate(&hop, 50);
 		assert_true(hop.window.bytes >= before - before / 100);

@@ -39,6 +39,24 @@ static void test_the_window_holds_what_the_node_commits_in_the_target(void **sta
 	assert_in_range(saturate(&window, &busy), 1, 10);
 }
 
+/* One of hundreds of clients: it offers 25 writes a second, and the node answers two. */
+static void test_a_client_with_a_small_share_stops_early(void **state)
+{
+	static struct sent_write writes[WRITES_MAX];
+	struct send_window window;
+	unsigned sent = 0, answered = 0;
+
+	(void)state;
+	send_window_init(&window);
+	for (uint64_t now_ms = 1000; now_ms < 11000; now_ms += 20) {
+		if (now_ms % 500 == 0 && answered < sent)
+			send_window_answered(&window, &writes[answered++], &ok, now_ms * MS);
+		if (now_ms % 40 == 0 && send_window_has_room(&window, now_ms * MS))
+			send_window_add(&window, &writes[sent++], SIZE, now_ms * MS);
+	}
+	assert_in_range(sent, 20, 80);
+}
+
 static void test_stuck_writes_lapse(void **state)
 {
 	struct send_window window;
@@ -148,6 +166,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_the_window_holds_what_the_node_commits_in_the_target),
+		cmocka_unit_test(test_a_client_with_a_small_share_stops_early),
 		cmocka_unit_test(test_stuck_writes_lapse),
 		cmocka_unit_test(test_only_earlier_answers_excuse_a_write),
 		cmocka_unit_test(test_a_live_node_excuses_only_large_writes),
