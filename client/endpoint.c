@@ -409,10 +409,12 @@ static void sample(struct endpoint *endpoint, uint64_t now_ns)
 	if (acknowledged <= endpoint->progress.acknowledged)
 		return;
 	endpoint->progress.acknowledged = acknowledged;
-	LIST_EACH_SAFE(link, &endpoint->slots)
-	{
+	/* Newest first: once a request has left the backlog, so have all that were sent before it. */
+	for (struct list *link = endpoint->slots.prev; link != &endpoint->slots; link = link->prev) {
 		struct slot *slot = LIST_ENTRY(link, struct slot, of_endpoint);
-		if (progress_move(&slot->progress, &endpoint->progress, now_ns) && slot->kind == SLOT_PING)
+		if (!progress_move(&slot->progress, &endpoint->progress, now_ns))
+			break;
+		if (slot->kind == SLOT_PING)
 			endpoint->ping_moved_ns = now_ns;
 	}
 }

@@ -9,6 +9,7 @@
 
 #include "base/hash.h"
 #include "base/hash_index.h"
+#include "base/prefetch.h"
 
 enum { NONE = 0, INDEX_ITEMS_FIRST = 64 };
 enum { PINNED_SHARE = 4 }; /* At most one in this many records is pinned. */
@@ -244,6 +245,23 @@ static bool note_client(
 	}
 	client->last_index = result->index;
 	return true;
+}
+
+/* An index slot and its record are two cache misses in a row, so each is asked for for all writes in turn. */
+void session_prefetch(const struct session_table *table, const struct session_write *writes, uint32_t count)
+{
+	const struct hash_index *index = &table->by_slot;
+
+	for (uint32_t i = 0; i < count; i++) {
+		const uint64_t hash = hash_of_slot(writes[i].client, session_slot(writes[i].sequence));
+		prefetch(&index->slots[hash & (index->size - 1)], sizeof(uint32_t));
+	}
+	for (uint32_t i = 0; i < count; i++) {
+		HASH_INDEX_EACH(at, index, hash_of_slot(writes[i].client, session_slot(writes[i].sequence)))
+		{
+			prefetch(&table->records[at], sizeof(struct record));
+		}
+	}
 }
 
 /* --- decisions -------------------------------------------------------------------------------------- */

@@ -60,6 +60,8 @@ struct session_table;
 size_t session_table_size(uint32_t clients_max);
 struct session_table *session_table_init(void *memory, uint32_t clients_max);
 
+/* A hint that these writes are about to be checked. It reads only `client` and `sequence`. */
+void session_prefetch(const struct session_table *table, const struct session_write *writes, uint32_t count);
 enum session_verdict session_check(
 	const struct session_table *table, const struct session_write *write, struct session_result *result);
 /* Whether a write without a record may be applied by an entry of that time. */

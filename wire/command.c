@@ -426,8 +426,9 @@ struct command_head command_peek_head(struct bytes body)
 
 	if (body.size < SESSION_END || (peek_flags(body) & BODY_GUARD) || !command_is_write(command_peek_kind(body)))
 		return (struct command_head){ .size = body.size < GUARD_OFFSET ? 0 : GUARD_OFFSET };
-	unpack_init(&unpacker, bytes_of((const uint8_t *)body.data + GUARD_OFFSET, 8));
-	return (struct command_head){ .size = SESSION_END, .client = unpack_u64(&unpacker) };
+	unpack_init(&unpacker, bytes_of((const uint8_t *)body.data + GUARD_OFFSET, 2 * 8));
+	const uint64_t client = unpack_u64(&unpacker);
+	return (struct command_head){ .size = SESSION_END, .client = client, .sequence = unpack_u64(&unpacker) };
 }
 
 bool command_peek_guard(struct bytes body, struct command_guard *guard)

@@ -96,6 +96,7 @@ uint8_t command_peek_kind(struct bytes body);
 struct command_head {
 	size_t size;	 /* In bytes; 0 if the body is too short. */
 	uint64_t client; /* 0 unless they include a session. */
+	uint64_t sequence;
 };
 struct command_head command_peek_head(struct bytes body);
 /* Decodes only the guard. False: the body has none. */

@@ -18,7 +18,7 @@
 #include "wire/command_keys.h"
 #include "wire/large.h"
 
-enum { STORED_HEAD = 8 + 8 };
+enum { STORED_HEAD = 8 + 8, PREFETCH_GROUP = 16 };
 
 enum status stored_value_decode(struct bytes row, struct stored_value *value)
 {
@@ -503,6 +503,18 @@ static void apply_release(struct apply *apply)
 		engine_batch_free(apply->batch);
 }
 
+static void prefetch_sessions(const struct driver *driver, const struct change_record *changes, uint32_t count)
+{
+	struct session_write writes[PREFETCH_GROUP];
+	uint32_t found = 0;
+	for (uint32_t i = 0; i < count && i < PREFETCH_GROUP; i++) {
+		const struct command_head head = command_peek_head(buffer_bytes(changes[i].body));
+		if (changes[i].entry.kind == ENTRY_COMMAND && head.client != 0)
+			writes[found++] = (struct session_write){ .client = head.client, .sequence = head.sequence };
+	}
+	session_prefetch(driver->sessions, writes, found);
+}
+
 static enum status write_batch(struct driver *driver, struct apply *apply)
 {
 	size_t keys = 0;
@@ -517,6 +529,8 @@ static enum status write_batch(struct driver *driver, struct apply *apply)
 	if (!apply->batch)
 		return STATUS_NO_MEMORY;
 	for (uint32_t i = 0; i < apply->count; i++) {
+		if (i % PREFETCH_GROUP == 0 && apply->count - i > 1)
+			prefetch_sessions(driver, &apply->changes[i], apply->count - i);
 		apply->changes[i].apply = apply;
 		apply->changes[i].batch = apply->batch;
 		status = entry_apply(driver, &apply->changes[i]);
