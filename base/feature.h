@@ -86,6 +86,8 @@ enum feature {
 	FEATURE_EMPTY_DIRECTORY = 4,	/* a directory shard can start empty, and is suspended until it is rebuilt */
 	FEATURE_CHANGE_IN_PURGE = 4,	/* a policy can be widened while a move of keys only removes its leftovers */
 	FEATURE_ACK_OPERATION = 4,	/* an operation tracks a change of `ack`, even if no copy moves */
+	FEATURE_JURISDICTIONS = 5,	/* new voters are spread over top-level places */
+	FEATURE_REMOVED_REGIONS = 5,	/* the map keeps the CAs of a removed region among the retired ones */
 	FEATURE_COPY_CHECK = 5,		/* the copies of a shard are compared through its log */
 	FEATURE_DAMAGE_RECORDS = 5,	/* a node keeps a file of the damage that it has found */
 	FEATURE_FLOW_CONTROL = 5,	/* two nodes that both support it exchange fragments and marks, at any level */

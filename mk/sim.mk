@@ -7,7 +7,7 @@ SIM_SOURCES := $(filter-out $(SIM_MAINS),$(call sources,tests/sim)) $(TXN_WORKLO
 	$(filter-out storage/backup/store_file.c storage/backup/store_open.c storage/backup/s3%,$(wildcard storage/backup/*.c))
 # domctl's planner gets the simulator's clocks and calls (tests/sim/restore_planner.c).
 SIM_WRAPS := archive_consume session_table_init session_record clock_boot_ns clock_wall_us usleep client_admin client_map \
-	client_map_of $(addprefix dom_call_,wait wait_for status message rows value free)
+	client_map_of jurisdiction_id $(addprefix dom_call_,wait wait_for status message rows value free)
 $(OUT)/tests/sim/libdomctl.a: $(call objects,$(call sources,tools))
 	$(Q)mkdir -p $(@D); rm -f $@ && $(AR) rcs $@ $^
 SIM_INPUTS := $(call objects,$(SIM_SOURCES)) $(OUT)/tests/sim/libdomctl.a $(call archives,$(USES_tools))

@@ -16,6 +16,7 @@
 #include "client/view/names.h"
 #include "client/view/conditions.h"
 #include "client/view/outages.h"
+#include "client/view/quorum_findings.h"
 #include "client/view/rule_findings.h"
 #include "client/view/states.h"
 #include "client/view/writable.h"
@@ -882,6 +883,7 @@ json_t *diagnosis_items(const struct cluster_map *map, const struct statuses *st
 	versions(&diagnosis);
 	old_clients(&diagnosis);
 	feed_findings_advise(map, statuses, diagnosis.items[VERDICT_WELL]);
+	quorum_findings_advise(map, diagnosis.items[VERDICT_WELL]);
 	host_findings_advise(map, diagnosis.items[VERDICT_WELL]);
 	backup_findings_advise(map, now_us, diagnosis.items[VERDICT_WELL]);
 	rule_findings_advise(map, diagnosis.items[VERDICT_DEGRADED], diagnosis.items[VERDICT_WELL]);

@@ -92,11 +92,14 @@ static bool eligible(struct replacer *replacer, unsigned replica, uint16_t to)
 struct diversity {
 	unsigned zones, regions;
 	unsigned lead_rank; /* The best among the copies. */
+	bool outlives_jurisdiction;
 };
 
 static struct diversity diversity_of(const struct placement_search *search, const uint16_t copies[COPIES_MAX])
 {
-	struct diversity diversity = { .zones = placement_search_zones(search, copies), .lead_rank = UINT_MAX };
+	struct diversity diversity = { .zones = placement_search_zones(search, copies),
+		.lead_rank = UINT_MAX,
+		.outlives_jurisdiction = placement_search_outlives_jurisdiction(search, copies) };
 	for (unsigned i = 0; i < search->copies; i++) {
 		const struct candidate *copy = &search->at[copies[i]];
 		unsigned first = 0;
@@ -121,8 +124,9 @@ static enum replace_verdict check_rules(const struct replacer *replacer, unsigne
 	if (!placement_search_valid(search, trial))
 		return REPLACE_FORBIDDEN;
 	const struct diversity before = diversity_of(search, replacer->nodes), after = diversity_of(search, trial);
-	const bool worse =
-		after.zones < before.zones || after.regions < before.regions || after.lead_rank > before.lead_rank;
+	const bool worse = after.zones < before.zones || after.regions < before.regions ||
+			   after.lead_rank > before.lead_rank ||
+			   (before.outlives_jurisdiction && !after.outlives_jurisdiction);
 	return worse ? REPLACE_WORSE : REPLACE_AS_GOOD;
 }
 

@@ -4,6 +4,7 @@
 #include <assert.h>
 #include <string.h>
 
+#include "policy/map/jurisdiction.h"
 #include "policy/rules_internal.h"
 
 enum { STEM_MAX = 40, COPIES_WANTED = 3 };
@@ -116,6 +117,35 @@ static void choose_copies(struct policy *policy, unsigned nodes)
 		policy->copy_in[policy->copy_in_count++] = (struct copy_rule){ policy->store_in.at[i], 1 };
 }
 
+/* Whether that many of the regions can be chosen so that a majority is left without any one jurisdiction. */
+static bool outlives_jurisdiction(const struct selectors *regions, unsigned copies)
+{
+	unsigned usable = 0;
+
+	for (unsigned i = 0; i < regions->count; i++) {
+		unsigned before = 0;
+
+		for (unsigned j = 0; j < i; j++)
+			before += jurisdiction_id(regions->at[j].text) == jurisdiction_id(regions->at[i].text);
+		usable += before < jurisdiction_votes_max(copies);
+	}
+	return usable >= copies;
+}
+
+/* Leaves regions without a copy if a copy in each would make the quorum depend on one jurisdiction. A directory that
+ * has a copy in each already keeps them, since its lookups would no longer be local. */
+static void limit_copies(struct policy *policy, const struct policy *previous)
+{
+	if (previous != NULL && (previous->copies >= previous->store_in.count || previous->copies == COPIES_MAX))
+		return;
+	for (uint8_t copies = policy->copies; copies >= JURISDICTIONS_NEEDED; copies--) {
+		if (outlives_jurisdiction(&policy->store_in, copies)) {
+			policy->copies = copies;
+			return;
+		}
+	}
+}
+
 bool subject_directory_rules(const struct cluster_map *map, const struct policy *const homes[], unsigned count,
 	const struct policy *previous, struct policy *policy)
 {
@@ -124,6 +154,8 @@ bool subject_directory_rules(const struct cluster_map *map, const struct policy 
 	if (nodes == 0)
 		return false;
 	choose_copies(policy, nodes);
+	if (map_feature(map, FEATURE_JURISDICTIONS))
+		limit_copies(policy, previous);
 	for (unsigned i = 0; i < count; i++) {
 		/* The nodes of a home write entries too, when they move or erase a subject. */
 		allow_all(&policy->write_from, &homes[i]->write_from);

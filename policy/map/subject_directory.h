@@ -8,7 +8,8 @@
 void subject_directory_name(struct bytes prefix, unsigned attempt, char name[POLICY_NAME_MAX]);
 
 /* Fills in everything but the name. The policy has one copy in each region where a home may store, up to COPIES_MAX,
- * and three copies in all if fewer regions have enough nodes. It is accessible from wherever a home is.
+ * and three copies in all if fewer regions have enough nodes. It has fewer if its quorum then survives the loss of
+ * any jurisdiction. It is accessible from wherever a home is.
  * `previous` is the directory that it replaces, or NULL. Returns false if no active node may store any of the homes. */
 bool subject_directory_rules(const struct cluster_map *map, const struct policy *const homes[], unsigned count,
 	const struct policy *previous, struct policy *policy) MUST;

@@ -232,6 +232,8 @@ static bool copy_may_go(struct level *level, struct question *question, uint16_t
 		     placement_apart(level->map, &to, 1, level->at[question->at][question->copies]);
 	if (apart && placement_search_valid(search, trial) &&
 		placement_search_zones(search, trial) >= placement_search_zones(search, question->picked) &&
+		(placement_search_outlives_jurisdiction(search, trial) ||
+			!placement_search_outlives_jurisdiction(search, question->picked)) &&
 		best_rank(search, trial) <= best_rank(search, question->picked))
 		return true;
 	*refused = (uint16_t)(to + 1);

@@ -10,6 +10,7 @@
 
 #include "base/text.h"
 #include "policy/map/host.h"
+#include "policy/map/jurisdiction.h"
 #include "policy/map/subject_binding.h"
 
 /* --- candidates -------------------------------------------------------------------------------------- */
@@ -83,6 +84,8 @@ bool placement_candidate(const struct cluster_map *map, const struct policy *pol
 	if (!policy_may_store_on(policy, &site, node->encrypts))
 		return false;
 	*candidate = candidate_of(policy, node, &site);
+	if (map_feature(map, FEATURE_JURISDICTIONS))
+		candidate->jurisdiction = jurisdiction_id(node->place.text);
 	return true;
 }
 

@@ -15,7 +15,7 @@ struct placement {
  * being drained are not there for it; those that are away get nothing new that has another place. A dead node gets
  * nothing new, and keeps its replica only if no other node can take it. Exhaustive
  * within bounds, so that a satisfiable policy is never refused. With lead_in, one copy at least may lead; where the
- * spread leaves it open, hosts and then zones are kept apart.
+ * spread leaves it open, hosts, then jurisdictions (jurisdiction.h) and then zones are kept apart.
  * False: the flaw says which rule cannot be met, with what is there and what to change. */
 bool placement_choose(const struct cluster_map *map, const struct policy *policy, const struct map_shard *current,
 	struct placement *placement, struct flaw *flaw);

@@ -14,6 +14,7 @@
 #include <limits.h>
 
 #include "policy/map/host.h"
+#include "policy/map/jurisdiction.h"
 
 enum { STEPS_MAX = 100000, SEEN_MAX = 8192, SEEN_PROBES = 8 };
 
@@ -305,6 +306,7 @@ static void keep_most(struct walk *walk, struct placement_search *search)
 
 struct merit {
 	unsigned crowding; /* Ordered pairs of copies that share a host; less is better. */
+	unsigned excess;   /* Copies above the share that one jurisdiction should have; less is better. */
 	unsigned zones;	   /* more is better */
 	uint64_t load;	   /* less is better; squares, so that it levels */
 };
@@ -330,9 +332,36 @@ unsigned placement_search_on_host(
 	return count;
 }
 
-static struct merit merit_of(const struct placement_search *search, const uint16_t picked[COPIES_MAX])
+static unsigned jurisdiction_excess(const struct placement_search *search, const uint16_t picked[COPIES_MAX])
 {
-	struct merit merit = { .zones = placement_search_zones(search, picked) };
+	unsigned excess = 0;
+	for (unsigned i = 0; i < search->copies; i++) {
+		unsigned before = 0;
+		for (unsigned j = 0; j < i; j++)
+			before += search->at[picked[j]].jurisdiction == search->at[picked[i]].jurisdiction;
+		excess += before >= jurisdiction_votes_max(search->copies);
+	}
+	return excess;
+}
+
+bool placement_search_outlives_jurisdiction(const struct placement_search *search, const uint16_t picked[COPIES_MAX])
+{
+	return jurisdiction_excess(search, picked) == 0;
+}
+
+static bool may_outlive_jurisdiction(const struct placement_search *search)
+{
+	struct jurisdiction_tally tally = { 0 };
+	for (unsigned i = 0; i < search->count; i++)
+		jurisdiction_tally_add(&tally, search->at[i].jurisdiction);
+	return search->copies >= JURISDICTIONS_NEEDED && jurisdiction_tally_suffices(&tally);
+}
+
+static struct merit merit_of(
+	const struct placement_search *search, const uint16_t picked[COPIES_MAX], bool by_jurisdiction)
+{
+	struct merit merit = { .zones = placement_search_zones(search, picked),
+		.excess = by_jurisdiction ? jurisdiction_excess(search, picked) : 0 };
 	for (unsigned i = 0; i < search->copies; i++) {
 		merit.crowding += placement_search_on_host(search, picked, i, search->at[picked[i]].host);
 		merit.load += (uint64_t)search->at[picked[i]].load * search->at[picked[i]].load;
@@ -344,13 +373,16 @@ static bool better(struct merit a, struct merit b)
 {
 	if (a.crowding != b.crowding)
 		return a.crowding < b.crowding;
+	if (a.excess != b.excess)
+		return a.excess < b.excess;
 	return a.zones != b.zones ? a.zones > b.zones : a.load < b.load;
 }
 
 /* The best single swap of a copy that is new anyway. */
 static bool improve(struct placement_search *search)
 {
-	struct merit best = merit_of(search, search->picked);
+	const bool by_jurisdiction = may_outlive_jurisdiction(search);
+	struct merit best = merit_of(search, search->picked, by_jurisdiction);
 	uint16_t choice[COPIES_MAX];
 	bool found = false;
 	for (unsigned i = 0; i < search->copies; i++) {
@@ -360,7 +392,7 @@ static bool improve(struct placement_search *search)
 			continue;
 		for (uint16_t with = 0; with < search->count; with++) {
 			trial[i] = with;
-			struct merit merit = merit_of(search, trial);
+			struct merit merit = merit_of(search, trial, by_jurisdiction);
 			if (!better(merit, best) || !placement_search_valid(search, trial))
 				continue;
 			best = merit;

@@ -7,16 +7,17 @@
 
 struct candidate { /* a node on which the policy allows a copy */
 	uint64_t node;
-	uint64_t host;	     /* See host_id(). */
-	uint32_t load;	     /* replicas wanted on it, this shard's own aside */
-	uint32_t leads;	     /* of those, how many it should lead */
-	unsigned lead_rank;  /* UINT_MAX: may not lead */
-	uint16_t region;     /* position in map->regions */
-	uint16_t zone;	     /* equal means the same zone */
-	uint8_t areas;	     /* of the quorum rule */
-	uint8_t copy_in;     /* bit i: inside the policy's copy_in[i] */
-	bool current;	     /* holds a copy now */
-	bool forced, banned; /* in this search */
+	uint64_t host;	       /* See host_id(). */
+	uint64_t jurisdiction; /* See jurisdiction_id(). 0 for all candidates below FEATURE_JURISDICTIONS. */
+	uint32_t load;	       /* replicas wanted on it, this shard's own aside */
+	uint32_t leads;	       /* of those, how many it should lead */
+	unsigned lead_rank;    /* UINT_MAX: may not lead */
+	uint16_t region;       /* position in map->regions */
+	uint16_t zone;	       /* equal means the same zone */
+	uint8_t areas;	       /* of the quorum rule */
+	uint8_t copy_in;       /* bit i: inside the policy's copy_in[i] */
+	bool current;	       /* holds a copy now */
+	bool forced, banned;   /* in this search */
 };
 
 struct placement_search {
@@ -34,7 +35,8 @@ struct placement_search {
 	uint16_t picked[COPIES_MAX]; /* positions, ascending */
 };
 
-/* The best that was found: as many of the current as can stay, then few on one host, many zones, little load.
+/* The best that was found: as many of the current as can stay, then few on one host, no majority that needs one
+ * jurisdiction, many zones, little load.
  * False: there is none (exact, unless the structure of the cluster is so odd that the bound on steps ends the search).
  */
 bool placement_search(struct placement_search *search);
@@ -45,6 +47,8 @@ unsigned placement_search_zones(const struct placement_search *search, const uin
 /* How many of the picks, other than picked[except], are on this host. */
 unsigned placement_search_on_host(
 	const struct placement_search *search, const uint16_t picked[COPIES_MAX], unsigned except, uint64_t host);
+/* Whether a majority of the picks is left after the loss of any one jurisdiction. */
+bool placement_search_outlives_jurisdiction(const struct placement_search *search, const uint16_t picked[COPIES_MAX]);
 /* One is as good as the other for all that is asked. Hosts are only a preference, and are not compared. */
 bool placement_search_alike(const struct candidate *a, const struct candidate *b);
 

@@ -317,6 +317,8 @@ static bool apply_node_admit(
 		return true;
 	node_add(map, from, (uint16_t)(region - map->regions));
 	meta_voters_choose(map);
+	if (map->policy_count == 0) /* The cluster is still being formed. */
+		(void)meta_voters_spread_jurisdictions(map, false);
 	return true;
 }
 

@@ -13,6 +13,7 @@
 
 #include "base/text.h"
 #include "policy/map/host.h"
+#include "policy/map/jurisdiction.h"
 #include "replication/meta/meta_abandon.h"
 
 enum { META_VOTERS_MAX = 5 };
@@ -102,22 +103,62 @@ void meta_voters_spread(struct cluster_map *map)
 	}
 }
 
+/* Whether the voters can be placed so that meta keeps its quorum without any one jurisdiction. */
+static bool may_outlive_jurisdiction(const struct cluster_map *map)
+{
+	struct jurisdiction_tally tally = { 0 };
+	for (const struct map_node *node = map->nodes; node < map->nodes + map->node_count; node++)
+		if (map_node_takes_replicas(map, node) && !is_dead(map, node))
+			jurisdiction_tally_add(&tally, jurisdiction_id(node->place.text));
+	return map_feature(map, FEATURE_JURISDICTIONS) && jurisdiction_tally_suffices(&tally);
+}
+
+static unsigned voters_in_jurisdiction(const struct cluster_map *map, const struct map_node *node)
+{
+	const uint64_t jurisdiction = jurisdiction_id(node->place.text);
+	unsigned count = 0;
+	for (const struct map_node *other = map->nodes; other < map->nodes + map->node_count; other++)
+		count += other->meta_voter && jurisdiction_id(other->place.text) == jurisdiction;
+	return count;
+}
+
+/* The youngest voter of a jurisdiction that meta's quorum depends on. NULL if there is none, or if that cannot be
+ * avoided. */
+static struct map_node *critical_voter(struct cluster_map *map, unsigned voters)
+{
+	if (voters < JURISDICTIONS_NEEDED || !may_outlive_jurisdiction(map))
+		return NULL;
+	for (uint32_t i = map->node_count; i > 0; i--) {
+		struct map_node *node = &map->nodes[i - 1];
+		if (node->meta_voter && voters_in_jurisdiction(map, node) > jurisdiction_votes_max(voters))
+			return node;
+	}
+	return NULL;
+}
+
 /* The first node that may become a voter, of the region that has the fewest; *there is how many. At level 2 it is also
- * of that region's zone with the fewest. NULL: none. */
+ * of that region's zone with the fewest. At level 5 the jurisdiction with the fewest decides between such regions.
+ * NULL: none. */
 static struct map_node *next_voter(struct cluster_map *map, unsigned *there)
 {
+	const bool by_jurisdiction = may_outlive_jurisdiction(map);
 	struct map_node *next = NULL;
+	unsigned next_compatriots = 0;
 	for (uint32_t i = 0; i < map->node_count; i++) {
 		struct map_node *node = &map->nodes[i];
 		if (!may_become_voter(map, node))
 			continue;
 		unsigned voters = voters_in(map, node->region);
-		bool region_first = next && voters == *there && node->region < next->region;
+		const unsigned compatriots = by_jurisdiction ? voters_in_jurisdiction(map, node) : 0;
+		bool region_first = next && voters == *there &&
+				    (compatriots != next_compatriots ? compatriots < next_compatriots
+								     : node->region < next->region);
 		bool zone_first = next && node->region == next->region && map_feature(map, FEATURE_ZONE_VOTERS) &&
 				  voters_near(map, node) < voters_near(map, next);
 		if (next && voters >= *there && !region_first && !zone_first)
 			continue;
 		next = node;
+		next_compatriots = compatriots;
 		*there = voters;
 	}
 	return next;
@@ -228,7 +269,8 @@ static struct map_node *unreachable_voter(struct cluster_map *map)
 }
 
 /* Odd, at most five, on nodes that take replicas; one a region before a region gets its second. Their number grows by
- * two when two more regions have a node, and shrinks by two only when too few nodes are left. */
+ * two when two more regions have a node, unless the quorum would come to depend on one jurisdiction. It shrinks by two
+ * only when too few nodes are left. */
 void meta_voters_choose(struct cluster_map *map)
 {
 	unsigned wanted = 0, voters = 0;
@@ -249,12 +291,17 @@ void meta_voters_choose(struct cluster_map *map)
 		one->meta_voter = true;
 	}
 	while (voters + 2 <= META_VOTERS_MAX && (one = next_voter(map, &there)) && there == 0) {
+		const bool was_independent = critical_voter(map, voters) == NULL && voters >= JURISDICTIONS_NEEDED;
 		one->meta_voter = true;
 		two = next_voter(map, &there);
 		one->meta_voter = two && there == 0;
 		if (!one->meta_voter)
 			break;
 		two->meta_voter = true;
+		if (was_independent && critical_voter(map, voters + 2) != NULL) {
+			one->meta_voter = two->meta_voter = false;
+			break;
+		}
 		voters += 2;
 	}
 	if (meta_needs_zone_voters(map))
@@ -263,6 +310,7 @@ void meta_voters_choose(struct cluster_map *map)
 	if (voters % 2 == 0) {
 		one = map_feature(map, FEATURE_ZONE_VOTERS) ? unreachable_voter(map) : NULL;
 		one = one ? one : second_voter(map);
+		one = one ? one : critical_voter(map, voters);
 		for (uint32_t i = map->node_count; !one && i > 0; i--)
 			one = map->nodes[i - 1].meta_voter ? &map->nodes[i - 1] : NULL;
 		assert(one);
@@ -271,6 +319,35 @@ void meta_voters_choose(struct cluster_map *map)
 	}
 	assert(voters > 0);
 	meta_voters_spread(map);
+}
+
+bool meta_voters_spread_jurisdictions(struct cluster_map *map, bool dry_run)
+{
+	unsigned voters = 0, there;
+	struct map_node *critical;
+	for (const struct map_node *node = map->nodes; node < map->nodes + map->node_count; node++) {
+		if (node->away || is_dead(map, node))
+			return false; /* The new voters might be unable to commit. */
+		voters += node->meta_voter;
+	}
+	const bool moves = critical_voter(map, voters) != NULL;
+	while (!dry_run && (critical = critical_voter(map, voters)) != NULL) {
+		struct map_node *next = next_voter(map, &there);
+		const bool has_successor =
+			next && there == 0 && voters_in_jurisdiction(map, next) < jurisdiction_votes_max(voters);
+		critical->meta_voter = false;
+		if (has_successor) {
+			next->meta_voter = true;
+			continue;
+		}
+		/* Each of the two other jurisdictions has one region, and so one vote. */
+		assert(voters == META_VOTERS_MAX);
+		critical = critical_voter(map, voters - 1);
+		assert(critical);
+		critical->meta_voter = false;
+		voters -= 2;
+	}
+	return moves;
 }
 
 /* --- what has to move ------------------------------------------------------------------------------------------- */

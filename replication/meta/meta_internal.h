@@ -105,6 +105,9 @@ void meta_replace_lost(struct cluster_map *map, uint64_t first, uint64_t now_us)
 /* Meta's voters after nodes came, went, or changed their state. */
 void meta_voters_choose(struct cluster_map *map);
 void meta_voters_spread(struct cluster_map *map); /* Moves votes that share a host to hosts with fewer. */
+/* Moves or drops votes until meta's quorum depends on no jurisdiction. Returns whether it does anything, which takes
+ * three jurisdictions, and no node that is away or dead. */
+bool meta_voters_spread_jurisdictions(struct cluster_map *map, bool dry_run);
 /* Gives a dead node's vote to a live node. Returns that node, or NULL if there is none. */
 const struct map_node *meta_voter_replace(struct cluster_map *map, struct map_node *dead, bool dry_run);
 /* Level 2: fewer than three regions have a node that can vote, so one voter per region is too few. */

@@ -1,6 +1,6 @@
 /* replication/meta_rebalance.c: what nodes carry is levelled, when an administrator says so. Which replicas move is
  * policy/placement/level.h's answer; here it becomes one operation, which goes on as a drain does: who comes catches
- * up, before who goes leaves. */
+ * up, before who goes leaves. Meta's votes are spread over the jurisdictions too. */
 #include "replication/meta/meta_internal.h"
 
 #include <assert.h>
@@ -93,6 +93,8 @@ static bool apply_rebalance(
 			TEXTS("wait for some to finish: domctl operation list"));
 	if (plan.count == 0)
 		result->id = still_levelling(map);
+	const bool votes_move = meta_voters_spread_jurisdictions(map, change->dry_run);
+	*changed |= votes_move;
 	if (change->dry_run)
 		return true;
 	/* Positions in map->shards stay: only where shards are wanted changes. */
@@ -108,7 +110,7 @@ static bool apply_rebalance(
 		meta_operation_add_shard(operation, shard->id);
 		shard->operation = operation->id;
 	}
-	*changed = operation != NULL;
+	*changed = operation != NULL || votes_move;
 	if (!operation)
 		return true;
 	say(operation, replicas, plan.complete);

@@ -22,6 +22,7 @@
 #include "tests/sim/keys.h"
 #include "tests/sim/signing.h"
 #include "tests/sim/standing.h"
+#include "tests/sim/story_jurisdictions.h"
 #include "tests/sim/ttl_starts.h"
 
 const char *const world_places[WORLD_REGIONS_MAX] = { "eu/ie/eu-west-1", "eu/de/eu-central-1", "us/us-east-1",
@@ -1160,6 +1161,7 @@ struct world *world_new(uint64_t seed, knobs_fn *adjust, bool verbose)
 	}
 	engine_model_write_buffer(world->knobs.large_memtables ? world->knobs.memory_size / 4 : 4 << 10);
 	feature_levels_begin_run(world->knobs.feature_level);
+	jurisdictions_begin_run(world->knobs.three_jurisdictions);
 	standing_begin(world);
 	if (world->knobs.clock_steps && adjust == NULL)
 		world->knobs.wall_error_ms = CLOCK_TOLERANCE_US / 2000;

@@ -58,6 +58,7 @@ struct world_knobs {
 	bool ordered;		   /* Messages between two nodes arrive in order, as over TCP. */
 	uint64_t link_bytes_per_s; /* Of each direction between two regions. 0: unlimited. */
 	bool unpaced;		   /* Nodes treat each other as of a release without flow control. */
+	bool three_jurisdictions;  /* See story_jurisdictions.h. */
 	bool wide;		   /* WAN distances; else a few hundred microseconds */
 	bool lives;		   /* some values end by themselves */
 	uint32_t wall_error_ms;	   /* of each node's clock at most; with clock_jumps it may be anything */

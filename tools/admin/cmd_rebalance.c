@@ -5,6 +5,7 @@
 #include "tools/cli/errors.h"
 #include "tools/admin/plan.h"
 #include "tools/admin/shards.h"
+#include "wire/message.h"
 
 static json_t *move_item(const struct session *session, const struct map_shard *shard, const struct map_replica *from,
 	const struct map_replica *to)
@@ -36,11 +37,44 @@ static const struct map_replica *next_gone(
 	return NULL;
 }
 
+/* The next node from *at on that is a voter of meta in `map` but not in `other`, or NULL. */
+static const struct map_node *next_lost_vote(
+	const struct cluster_map *map, const struct cluster_map *other, uint32_t *at)
+{
+	while (*at < map->node_count) {
+		const struct map_node *node = &map->nodes[(*at)++], *then = map_node_find(other, node->id);
+
+		if (node->meta_voter && then != NULL && !then->meta_voter)
+			return node;
+	}
+	return NULL;
+}
+
+/* A vote that is dropped goes to "none". */
+static void add_meta_moves(const struct cluster_map *before, const struct cluster_map *after, json_t *items)
+{
+	const struct map_node *from;
+	uint32_t at = 0, at_after = 0;
+
+	while ((from = next_lost_vote(before, after, &at)) != NULL) {
+		const struct map_node *to = next_lost_vote(after, before, &at_after);
+		char from_label[PLACE_TEXT_MAX], to_label[PLACE_TEXT_MAX] = "none";
+
+		node_label(before, from->id, from_label);
+		if (to != NULL)
+			node_label(after, to->id, to_label);
+		json_array_append_new(
+			items, json_pack("{so ss ss ss ss}", "shard", json_id(META_GROUP), "policy", "meta", "duty",
+				       duty_name(ROLE_VOTER, false), "from", from_label, "to", to_label));
+	}
+}
+
 /* Where a shard is wanted now, and where it would be. */
 static json_t *moves_between(const struct session *session, const struct cluster_map *after)
 {
 	json_t *items = json_array();
 
+	add_meta_moves(session->map, after, items);
 	for (uint32_t i = 0; i < session->map->shard_count; i++) {
 		const struct map_shard *before = &session->map->shards[i];
 		const struct map_shard *then = map_shard_find(after, before->id);
@@ -98,6 +132,34 @@ static int show_moves(struct session *session, struct change *change)
 	return code;
 }
 
+/* Differs between two sets of voters. */
+static uint64_t voters_digest(const struct cluster_map *map)
+{
+	uint64_t digest = 0;
+
+	for (const struct map_node *node = map->nodes; node < map->nodes + map->node_count; node++)
+		if (node->meta_voter)
+			digest = hash64_seeded(bytes_of(&node->id, sizeof(node->id)), digest);
+	return digest;
+}
+
+/* No operation tracks meta's voters. */
+static int report_moves(struct session *session, const struct change_answer *answer)
+{
+	const uint64_t voters = voters_digest(session->map);
+
+	if (answer->id != 0)
+		return session_report_change(session, "shard rebalance", answer);
+	const int code = session_refresh_upto(session, answer->epoch);
+
+	if (code != EXIT_OK)
+		return code;
+	return session_report_change(session,
+		voters_digest(session->map) == voters ? "shard rebalance: no replica has to move"
+						      : "shard rebalance: only meta's voters move",
+		answer);
+}
+
 int run_shard_rebalance(const struct invocation *invocation)
 {
 	static struct change change;
@@ -112,9 +174,7 @@ int run_shard_rebalance(const struct invocation *invocation)
 	} else if (code == EXIT_OK) {
 		code = session_change(&session, &change, "cannot rebalance", &answer);
 		if (code == EXIT_OK)
-			code = session_report_change(&session,
-				answer.id == 0 ? "shard rebalance: no replica has to move" : "shard rebalance",
-				&answer);
+			code = report_moves(&session, &answer);
 	}
 	session_close(&session);
 	return code;

@@ -323,7 +323,8 @@ static const struct command placement_commands[] = {
 		.summary = "balance replica counts across nodes",
 		.detail = "Moves as few replicas as needed, within their policies, in one operation. It\n"
 			  "balances replica counts, not bytes, and counts witnesses separately. It skips shards\n"
-			  "that another operation is changing and replicas on unreachable nodes. --dry-run\n"
+			  "that another operation is changing and replicas on unreachable nodes. With three\n"
+			  "jurisdictions and all nodes up, it also spreads meta's voters over them. --dry-run\n"
 			  "lists the moves.",
 		.example = "domctl shard rebalance --dry-run",
 		.flags = FLAGS(&flag_wait, &flag_detach),
