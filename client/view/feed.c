@@ -6,6 +6,7 @@
 #include "client/view/json.h"
 #include "client/view/names.h"
 #include "policy/map/feed.h"
+#include "policy/map/removed_regions.h"
 
 json_t *view_feed(const struct view_feed *feed, enum form form)
 {
@@ -98,6 +99,25 @@ json_t *feed_status_items(const struct cluster_map *map, const struct statuses *
 	return items;
 }
 
+static void advise_if_stranded(const struct cluster_map *map, const struct feed_definition *feed, json_t *items)
+{
+	const char *region = feed_consumer_region(feed);
+
+	if (!map->access.settings.enabled || region[0] == '\0' || map_region_find(map, region) != NULL ||
+		map_region_was_removed(map, region))
+		return;
+	json_array_append_new(items, json_pack("{sssososo}", "urgency", "soon", "what",
+					     json_sprintf("nobody can read feed %s", feed->name), "why",
+					     json_sprintf("it belongs to %s, and the cluster has no region %s; "
+							  "erasures do not reach the downstream copy",
+						     feed->consumer, region),
+					     "do",
+					     json_sprintf("add that region; or run `domctl feed delete %s`, empty the "
+							  "downstream copy, and create the "
+							  "feed again with --with-existing",
+						     feed->name)));
+}
+
 void feed_findings_advise(const struct cluster_map *map, const struct statuses *statuses, json_t *items)
 {
 	for (const struct feed_definition *at = map->feeds; at < map->feeds + map->feed_count; at++) {
@@ -105,8 +125,10 @@ void feed_findings_advise(const struct cluster_map *map, const struct statuses *
 
 		for (uint32_t i = 0; i < statuses->count; i++)
 			add_backlog(&feed, at->id, &statuses->at[i]);
-		if (feed.state == NULL)
+		if (feed.state == NULL) {
+			advise_if_stranded(map, at, items);
 			continue;
+		}
 		json_array_append_new(items,
 			json_pack("{sssossso}", "urgency", "soon", "what",
 				json_sprintf("feed %s has lost events", at->name), "why",

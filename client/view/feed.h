@@ -18,7 +18,8 @@ json_t *view_feed(const struct view_feed *feed, enum form form); /* An item of F
 /* Items of FeedStatus, one for each of the map's feeds and in their order, with null for the prefix. */
 json_t *feed_status_items(const struct cluster_map *map, const struct statuses *statuses);
 
-/* Appends an item of AdviceList for each lost feed. They do not change the verdict, which is about serving data. */
+/* Appends an item of AdviceList for each feed that is lost, or that nobody can read. They do not change the verdict,
+ * which is about serving data. */
 void feed_findings_advise(const struct cluster_map *map, const struct statuses *statuses, json_t *items);
 
 struct view_feed_event {

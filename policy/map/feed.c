@@ -1,5 +1,6 @@
 /* See policy/map/feed.h. */
 #include "policy/map/feed.h"
+#include "policy/map/removed_regions.h"
 #include "policy/map/subject.h"
 
 void feed_definition_codec(struct codec codec, struct feed_definition *feed)
@@ -32,6 +33,26 @@ const struct feed_definition *map_feed_by_name(const struct cluster_map *map, co
 		if (strcmp(map->feeds[i].name, name) == 0)
 			return &map->feeds[i];
 	return NULL;
+}
+
+const char *feed_consumer_region(const struct feed_definition *feed)
+{
+	const struct bytes region = principal_region(bytes_text(feed->consumer));
+
+	return region.size == 0 ? "" : region.data;
+}
+
+bool map_feed_belongs_to(const struct cluster_map *map, const struct feed_definition *feed, const char *principal)
+{
+	const struct bytes consumer = bytes_text(feed->consumer), caller = bytes_text(principal);
+	const char *region = feed_consumer_region(feed);
+
+	if (consumer.size == 0)
+		return false;
+	if (principal_matches(consumer, caller))
+		return true;
+	return region[0] != '\0' && map_region_was_removed(map, region) &&
+	       principal_matches(bytes_of(consumer.data, consumer.size - strlen(region) - 1), caller);
 }
 
 unsigned map_feed_policies(

@@ -63,6 +63,11 @@ static inline uint64_t feed_retention_us(const struct policy *policy)
 
 const struct feed_definition *map_feed_by_id(const struct cluster_map *map, uint64_t id);
 const struct feed_definition *map_feed_by_name(const struct cluster_map *map, const char *name);
+/* The REGION of a consumer client:NAME@REGION; "" for any other. It points into the definition. */
+const char *feed_consumer_region(const struct feed_definition *feed);
+/* Whether the feed names this principal as its consumer. Once the consumer's region has been removed, a client with
+ * the same name in any region counts. The principal's rights and place are checked separately. */
+bool map_feed_belongs_to(const struct cluster_map *map, const struct feed_definition *feed, const char *principal);
 /* The policies whose shards a consumer reads. Returns as map_policies_under() does. */
 unsigned map_feed_policies(
 	const struct cluster_map *map, const struct feed_definition *feed, uint64_t *policies, unsigned max);

@@ -281,8 +281,10 @@ static bool apply_region_add(
 	(void)changed;
 	if (!judge_region(map, &change->region, result) || !judge_region_against_bindings(map, &change->region, result))
 		return false;
-	if (!change->dry_run)
-		region_add(map, &change->region);
+	if (change->dry_run)
+		return true;
+	region_add(map, &change->region);
+	meta_authority_add_region(map, &map->regions[map->region_count - 1]);
 	return true;
 }
 

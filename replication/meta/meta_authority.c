@@ -11,6 +11,8 @@
 #include <assert.h>
 #include <string.h>
 
+#include "policy/map/feed.h"
+
 static bool same_key(const uint8_t a[32], const uint8_t b[32])
 {
 	return memcmp(a, b, SHA256_SIZE) == 0;
@@ -49,13 +51,32 @@ static void retired_remove(struct cluster_map *map, uint32_t at)
 	memmove(&map->retired[at], &map->retired[at + 1], behind * sizeof(*map->retired));
 }
 
+/* Whether a feed has passed to other regions' clients because this CA's region was removed. */
+static bool is_needed_by_feed(const struct cluster_map *map, const struct map_retired *retired)
+{
+	const char *region = place_last(&retired->region);
+	for (uint32_t i = 0; map_region_find(map, region) == NULL && i < map->feed_count; i++)
+		if (strcmp(feed_consumer_region(&map->feeds[i]), region) == 0)
+			return true;
+	return false;
+}
+
+/* The oldest entry that no feed needs, or else the oldest. Below FEATURE_REMOVED_REGIONS no feed needs any. */
+static uint32_t first_to_forget(const struct cluster_map *map)
+{
+	for (uint32_t i = 0; i < map->retired_count; i++)
+		if (!is_needed_by_feed(map, &map->retired[i]))
+			return i;
+	return 0;
+}
+
 /* Ledgers hold certificates that it signed. Administrators sign nothing that is kept. */
 static void retire(struct cluster_map *map, const struct map_region *region, const struct map_authority *authority)
 {
 	if (!region)
 		return;
 	if (map->retired_count == MAP_RETIRED_MAX)
-		retired_remove(map, 0);
+		retired_remove(map, first_to_forget(map));
 	map->retired[map->retired_count++] = (struct map_retired){
 		.region = region->site.place, .authority = *authority, .until_epoch = map->epoch + 1
 	};
@@ -70,11 +91,24 @@ static void recall(struct cluster_map *map, const struct map_region *region, con
 			retired_remove(map, i);
 }
 
-void meta_authority_forget(struct cluster_map *map, const struct place *region)
+void meta_authority_remove_region(struct cluster_map *map, const struct map_region *region)
 {
-	for (uint32_t i = map->retired_count; i-- > 0;)
-		if (place_equal(&map->retired[i].region, region))
-			retired_remove(map, i);
+	if (!map_feature(map, FEATURE_REMOVED_REGIONS)) {
+		for (uint32_t i = map->retired_count; i-- > 0;)
+			if (place_equal(&map->retired[i].region, &region->site.place))
+				retired_remove(map, i);
+		return;
+	}
+	const struct map_authority last = in_force(map, region);
+	retire(map, region, &last);
+	if (region->successor.since_epoch != 0)
+		retire(map, region, &region->successor.authority);
+}
+
+void meta_authority_add_region(struct cluster_map *map, const struct map_region *region)
+{
+	const struct map_authority authority = in_force(map, region);
+	recall(map, region, &authority);
 }
 
 /* --- steps ------------------------------------------------------------------------------------------- */

@@ -352,8 +352,8 @@ static void check_ids_once(const struct cluster_map *map)
 	}
 }
 
-/* Two pinned authorities are two keys. What went is of a region that is there, and was replaced: its key does not count
- * there, and is not named twice. */
+/* Two pinned authorities are two keys. What went was replaced, or from level 5 on is of a removed region: its key does
+ * not count there, and is not named twice. */
 static void check_authorities(const struct cluster_map *map)
 {
 	for (uint32_t i = 0; i <= map->region_count; i++) {
@@ -369,8 +369,10 @@ static void check_authorities(const struct cluster_map *map)
 	for (uint32_t i = 0; i < map->retired_count; i++) {
 		const struct map_retired *retired = &map->retired[i];
 		const struct map_region *region = map_region_of(map, &retired->region);
-		assert(region);
-		assert(!map_authority_counts(map, region, retired->authority.spki_sha256));
+		if (!region || !place_equal(&region->site.place, &retired->region))
+			assert(map_feature(map, FEATURE_REMOVED_REGIONS));
+		else
+			assert(!map_authority_counts(map, region, retired->authority.spki_sha256));
 		assert(retired->until_epoch <= map->epoch);
 		for (uint32_t j = 0; j < i; j++)
 			assert(!place_equal(&retired->region, &map->retired[j].region) ||

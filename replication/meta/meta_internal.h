@@ -152,7 +152,9 @@ bool meta_prepare_region(const struct cluster_map *map, struct change *change, s
 bool meta_judge_features(const struct cluster_map *map, const struct map_node *node, struct meta_result *result);
 
 /* meta_authority.c */
-void meta_authority_forget(struct cluster_map *map, const struct place *region); /* the region has gone */
+/* The region is about to be removed. Its CAs are retired, or forgotten below FEATURE_REMOVED_REGIONS. */
+void meta_authority_remove_region(struct cluster_map *map, const struct map_region *region);
+void meta_authority_add_region(struct cluster_map *map, const struct map_region *region); /* Its CA counts again. */
 
 /* meta_rules.c. Where the nodes carry a shard of a policy that meta_policy_placeable() accepts. */
 struct placement meta_shard_placement(

@@ -125,7 +125,7 @@ static bool apply_region_remove(
 	if (change->dry_run)
 		return true;
 	meta_history_remove_region(map, (uint32_t)(region - map->regions));
-	meta_authority_forget(map, &region->site.place);
+	meta_authority_remove_region(map, region);
 	const uint32_t at = (uint32_t)(region - map->regions), behind = map->region_count - at - 1;
 	memmove(&map->regions[at], &map->regions[at + 1], behind * sizeof(*map->regions));
 	memset(&map->regions[--map->region_count], 0, sizeof(*map->regions));

@@ -4,6 +4,8 @@
 #include <string.h>
 
 #include "client/view/states.h"
+#include "policy/map/feed.h"
+#include "policy/map/removed_regions.h"
 #include "replication/meta/meta_abandon.h"
 #include "tools/cli/errors.h"
 #include "tools/cli/session.h"
@@ -221,6 +223,19 @@ static int await_leaving_nodes(struct session *session, const char *region)
 	return code;
 }
 
+static void warn_of_feeds(const struct cluster_map *map, const char *region)
+{
+	for (const struct feed_definition *feed = map->feeds; feed < map->feeds + map->feed_count; feed++) {
+		if (!map->access.settings.enabled || strcmp(feed_consumer_region(feed), region) != 0)
+			continue;
+		fprintf(stderr, "warning: feed %s belongs to %s; %s\n", feed->name, feed->consumer,
+			map_feature(map, FEATURE_REMOVED_REGIONS) || map_had_node_in(map, region)
+				? "a client with that name in another region can continue it, if it may read the "
+				  "feed's prefix"
+				: "nobody can read it without that region, so see `domctl doctor`");
+	}
+}
+
 int run_region_remove(const struct invocation *invocation)
 {
 	static struct change change;
@@ -241,8 +256,10 @@ int run_region_remove(const struct invocation *invocation)
 	}
 	if (code == EXIT_OK)
 		code = session_change(&session, &change, "region remove is refused", &answer);
-	if (code == EXIT_OK)
+	if (code == EXIT_OK) {
+		warn_of_feeds(session.map, change.drain.region);
 		code = session_report_change(&session, "region remove", &answer);
+	}
 	session_close(&session);
 	return code;
 }

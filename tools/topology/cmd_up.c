@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "base/secret.h"
+#include "policy/map/removed_regions.h"
 #include "tools/admin/bootstrap.h"
 #include "tools/admin/policies.h"
 #include "tools/admin/rule_checks.h"
@@ -98,16 +99,7 @@ int up_connect(struct up *up)
 	return code;
 }
 
-static bool had_node_in(const struct cluster_map *map, const struct place *region)
-{
-	for (uint32_t i = 0; i < map->former_count; i++)
-		if (place_within(&map->formers[i].place, region->text))
-			return true;
-	return false;
-}
-
-/* A region of the file that was removed and that only --yes may add again, or NULL. The map keeps no list of removed
- * regions, but it remembers their nodes. */
+/* A region of the file that was removed and that only --yes may add again, or NULL. */
 static const struct topology_region *unconfirmed_region(const struct up *up)
 {
 	const struct topology *topology = &up->file->topology;
@@ -117,7 +109,7 @@ static const struct topology_region *unconfirmed_region(const struct up *up)
 		return NULL;
 	for (const struct topology_region *at = topology->regions; at < topology->regions + topology->region_count;
 		at++)
-		if (map_region_find(map, at->name) == NULL && had_node_in(map, &at->site.place))
+		if (map_region_was_removed(map, at->name))
 			return at;
 	return NULL;
 }
@@ -130,7 +122,7 @@ int up_form_cluster(struct up *up)
 	if (unconfirmed != NULL)
 		return fail(&up->admin, "DOM-A001", "the file has a region that was removed",
 			"delete the region from the file, or pass --yes to add it again, which admits its clients",
-			"the nodes of region %s have left the cluster", unconfirmed->name);
+			"region %s was removed from the cluster", unconfirmed->name);
 	up->changed |= up->session.map == NULL;
 	if (up->session.map == NULL)
 		deployment_progress(up->deployment, "initializing cluster %s on %s", file->name, up->admin.endpoint);

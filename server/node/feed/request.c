@@ -50,7 +50,7 @@ static enum status check_consumer(const struct node *node, const struct pending 
 		return STATUS_ACCESS_DENIED;
 	*why = "the feed belongs to another consumer; create your own with `domctl feed create`";
 	if (map->access.settings.enabled && feed->consumer[0] != '\0' &&
-		!principal_matches(bytes_text(feed->consumer), bytes_text(pending->actor.principal)))
+		!map_feed_belongs_to(map, feed, pending->actor.principal))
 		return STATUS_ACCESS_DENIED;
 	return STATUS_OK;
 }

@@ -46,7 +46,7 @@ static const char *access_refusal(struct node *node, const char *principal, cons
 		return "a feed needs the read right on its whole prefix; ask an administrator to run `domctl access "
 		       "grant`";
 	}
-	if (feed->consumer[0] == '\0' || !principal_matches(bytes_text(feed->consumer), bytes_text(principal)))
+	if (!map_feed_belongs_to(node_map_in_force(node), feed, principal))
 		return "only a feed's own consumer or an administrator can create or delete it";
 	if (feed->id == 0 && feed->retain_bytes > FEED_RETAIN_BYTES_DEFAULT)
 		return "only an administrator can create a feed that retains more than the default";
@@ -89,6 +89,18 @@ static bool decode(struct node *node, const struct verb_call *call, struct feed_
 	return false;
 }
 
+/* An application that creates its feed at every start must still find it after its region has been removed. */
+static void name_caller_as_consumer(struct node *node, const struct verb_call *call, struct feed_definition *feed)
+{
+	const struct cluster_map *map = node_meta_map(node);
+	const struct feed_definition *present = map_feed_by_name(map, feed->name);
+
+	node_access_principal(node, call->who, feed->consumer);
+	if (present != NULL && feed_consumer_region(present)[0] != '\0' &&
+		map_feed_belongs_to(map, present, feed->consumer))
+		memcpy(feed->consumer, present->consumer, sizeof(feed->consumer));
+}
+
 void feed_create_requested(struct node *node, const struct verb_call *call)
 {
 	struct change change = { .kind = CHANGE_FEED_CREATE };
@@ -98,7 +110,7 @@ void feed_create_requested(struct node *node, const struct verb_call *call)
 		return;
 	feed->id = 0;
 	if (feed->consumer[0] == '\0' && node_map_in_force(node)->access.settings.enabled && !is_admin(node, call->who))
-		node_access_principal(node, call->who, feed->consumer);
+		name_caller_as_consumer(node, call, feed);
 	if (admit(node, call, feed->consumer, feed))
 		admin_propose_checked(node, call->connection, call->request, &change);
 }

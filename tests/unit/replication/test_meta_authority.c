@@ -8,6 +8,7 @@
 
 #include <cmocka.h>
 
+#include "policy/map/removed_regions.h"
 #include "tests/unit/replication/meta_apply.h"
 
 static const uint8_t *key_of(uint8_t byte)
@@ -212,7 +213,7 @@ static void test_administrators(void **state)
 	free(reopened(map));
 }
 
-/* The oldest make room, and a region takes its own along when it goes. */
+/* The oldest make room, and below level 5 a region takes its own along when it goes. */
 static void test_how_long_they_are_kept(void **state)
 {
 	(void)state;
@@ -226,8 +227,62 @@ static void test_how_long_they_are_kept(void **state)
 	assert_int_equal(map->retired_count, MAP_RETIRED_MAX);
 	assert_memory_equal(map->retired[0].authority.spki_sha256, key_of(3), 32);
 	struct change gone = { .kind = CHANGE_REGION_REMOVE, .drain.region = "ap-1" };
+	map->feature_level = FEATURE_REMOVED_REGIONS - 1;
 	assert_int_equal(apply(map, &gone).status, STATUS_OK);
 	assert_int_equal(map->retired_count, 0);
+	assert_false(map_region_was_removed(map, "ap-1"));
+	free(map);
+}
+
+static void test_a_removed_region_is_remembered(void **state)
+{
+	(void)state;
+	struct cluster_map *map = cluster();
+	const struct change gone = { .kind = CHANGE_REGION_REMOVE, .drain.region = "ap-1" };
+	assert_false(map_region_was_removed(map, "ap-1"));
+	assert_int_equal(add_region(map, "ap/sg/ap-1", NULL).status, STATUS_OK);
+	assert_int_equal(step(map, "ap-1", AUTHORITY_START, 'B').status, STATUS_OK);
+	assert_int_equal(apply(map, &gone).status, STATUS_OK);
+	map = reopened(map);
+	assert_true(map_region_was_removed(map, "ap-1"));
+	assert_int_equal(map->retired_count, 2);
+	assert_int_equal(map->retired[1].until_epoch, map->epoch);
+	assert_int_equal(add_region(map, "ap/sg/ap-1", NULL).status, STATUS_OK);
+	assert_false(map_region_was_removed(map, "ap-1"));
+	assert_int_equal(map->retired_count, 1); /* The first CA counts again. */
+	assert_memory_equal(map->retired[0].authority.spki_sha256, key_of('B'), 32);
+	free(map);
+}
+
+static void rotate_often(struct cluster_map *map, uint8_t first_key)
+{
+	for (uint8_t key = first_key; key < first_key + MAP_RETIRED_MAX; key++) {
+		assert_int_equal(step(map, "us-east-1", AUTHORITY_START, key).status, STATUS_OK);
+		assert_int_equal(step(map, "us-east-1", AUTHORITY_CANCEL, 0).status, STATUS_OK);
+	}
+}
+
+static void test_a_feed_outlives_its_consumers_region(void **state)
+{
+	(void)state;
+	struct cluster_map *map = ruled();
+	const struct change create = { .kind = CHANGE_FEED_CREATE,
+		.feed = { .name = "f", .consumer = "client:app@ap-1" } };
+	const struct change gone = { .kind = CHANGE_REGION_REMOVE, .drain.region = "ap-1" };
+	const struct feed_definition *feed = &map->feeds[0];
+	assert_int_equal(apply(map, &create).status, STATUS_OK);
+	assert_false(map_feed_belongs_to(map, feed, "client:app@eu-west-1")); /* The region never existed. */
+	assert_int_equal(add_region(map, "ap/sg/ap-1", NULL).status, STATUS_OK);
+	assert_false(map_feed_belongs_to(map, feed, "client:app@eu-west-1"));
+	assert_int_equal(apply(map, &gone).status, STATUS_OK);
+	rotate_often(map, 1);
+	assert_true(map_feed_belongs_to(map, feed, "client:app@eu-west-1"));
+	assert_false(map_feed_belongs_to(map, feed, "client:apple@eu-west-1"));
+	assert_false(map_feed_belongs_to(map, feed, "token:app"));
+	assert_int_equal(
+		apply(map, &(struct change){ .kind = CHANGE_FEED_DELETE, .feed.name = "f" }).status, STATUS_OK);
+	rotate_often(map, 1 + MAP_RETIRED_MAX);
+	assert_false(map_region_was_removed(map, "ap-1"));
 	free(map);
 }
 
@@ -241,6 +296,8 @@ int main(void)
 		cmocka_unit_test(test_forced),
 		cmocka_unit_test(test_administrators),
 		cmocka_unit_test(test_how_long_they_are_kept),
+		cmocka_unit_test(test_a_removed_region_is_remembered),
+		cmocka_unit_test(test_a_feed_outlives_its_consumers_region),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
