@@ -12,6 +12,7 @@
 
 #include "base/array.h"
 #include "base/clock.h"
+#include "policy/map/removed_regions.h"
 #include "tools/cli/errors.h"
 #include "tools/cli/output.h"
 #include "wire/certificate.h"
@@ -129,7 +130,7 @@ void trusted_free(struct trusted *trusted)
 	trusted->count = 0;
 }
 
-enum certificate_trust { CERTIFICATE_TRUSTED, CERTIFICATE_CA_UNKNOWN, CERTIFICATE_REJECTED };
+enum certificate_trust { CERTIFICATE_TRUSTED, CERTIFICATE_CA_FALLBACK, CERTIFICATE_CA_UNKNOWN, CERTIFICATE_REJECTED };
 
 /* A trusted certificate is that of the chain's node, and is signed with the key that the record names: that of a
  * trusted CA of the node's region, which was pinned at the record's epoch. */
@@ -166,10 +167,10 @@ static enum certificate_trust check_certificate(const struct chain *chain, const
 			*why = "its issuer differs from the CA recorded in the ledger";
 		else if (authority->until_epoch != 0 && record->map_epoch >= authority->until_epoch)
 			*why = "its CA had already been replaced";
-		else if (authority->is_fallback && chain->origin != CHAIN_OF_FORMER_NODE)
-			return CERTIFICATE_CA_UNKNOWN;
-		else
+		else if (!authority->is_fallback)
 			return CERTIFICATE_TRUSTED;
+		else
+			return chain->origin == CHAIN_OF_FORMER_NODE ? CERTIFICATE_CA_FALLBACK : CERTIFICATE_CA_UNKNOWN;
 	}
 	return chain->origin != CHAIN_OFFLINE && !ca_is_known ? CERTIFICATE_CA_UNKNOWN : CERTIFICATE_REJECTED;
 }
@@ -380,6 +381,8 @@ static void take_certificate(struct chain *chain, const struct ledger_record *re
 	if (trust == CERTIFICATE_CA_UNKNOWN &&
 		(last == NULL || !last->has_unknown_ca || memcmp(last->issuer, record->digest, SHA256_SIZE) != 0))
 		chain->unknown_ca_at = record->sequence;
+	if (trust == CERTIFICATE_CA_FALLBACK)
+		chain->fallback_at = record->sequence;
 	if (trust == CERTIFICATE_REJECTED) {
 		char what[256];
 
@@ -397,7 +400,8 @@ static void take_certificate(struct chain *chain, const struct ledger_record *re
 	struct chain_certificate *taken = &chain->certificates[chain->certificate_count++];
 	*taken = (struct chain_certificate){ .certificate = certificate,
 		.out = audit_pins(chain->audit, record->digest) ? 0 : record->sequence,
-		.has_unknown_ca = trust == CERTIFICATE_CA_UNKNOWN };
+		.has_unknown_ca = trust == CERTIFICATE_CA_UNKNOWN,
+		.has_fallback_ca = trust == CERTIFICATE_CA_FALLBACK };
 	memcpy(taken->issuer, record->digest, SHA256_SIZE);
 }
 
@@ -548,8 +552,16 @@ static const struct ledger_position *head_in_map(const struct cluster_map *map, 
 	return head != NULL && head->sequence != 0 ? head : NULL;
 }
 
-/* Tells a CA that the map has forgotten from a forger's. The map forgets a region's CAs with the region, and the oldest
- * replaced CA once its table is full. It may show neither later, so meta's head decides wherever it can. */
+/* Whether meta's head, which may be NULL, proves the ledger authentic up to this sequence. */
+static bool head_covers(const struct chain *chain, const struct ledger_position *head, uint64_t sequence)
+{
+	return head != NULL && sequence <= head->sequence && head->sequence <= chain->at.sequence &&
+	       memcmp(chain->positions[head->sequence - 1].hash, head->hash, SHA256_SIZE) == 0;
+}
+
+/* Tells a CA that the map has forgotten from a forger's. The map forgets the oldest retired CA once its table is full,
+ * and below FEATURE_REMOVED_REGIONS all of a removed region's. It may show neither later, so meta's head decides
+ * wherever it can. */
 static bool may_be_forgotten(const struct chain *chain, const struct cluster_map *map)
 {
 	const struct ledger_position *head = head_in_map(map, chain->incarnation);
@@ -560,9 +572,10 @@ static bool may_be_forgotten(const struct chain *chain, const struct cluster_map
 	if (head != NULL && chain->unknown_ca_at > head->sequence)
 		return false;
 	if (head != NULL && head->sequence <= chain->at.sequence)
-		return memcmp(chain->positions[head->sequence - 1].hash, head->hash, SHA256_SIZE) == 0;
+		return head_covers(chain, head, chain->unknown_ca_at);
 	return map->retired_count == MAP_RETIRED_MAX ||
-	       (chain->origin == CHAIN_OF_FORMER_NODE && map_region_of(map, &chain->place) == NULL);
+	       (chain->origin == CHAIN_OF_FORMER_NODE && map_region_of(map, &chain->place) == NULL &&
+		       !map_has_retired_ca_for(map, &chain->place));
 }
 
 static void reject_unknown_cas(struct chain *chain)
@@ -581,6 +594,16 @@ static void reject_unknown_cas(struct chain *chain)
 	chain->certificate_count = kept;
 }
 
+/* cas.pem does not say whether a CA was replaced because it was stolen. What it signed beyond meta's head is therefore
+ * unverified. It is no finding, since the CA may as well be the right one. */
+static void doubt_fallback_cas(struct chain *chain)
+{
+	if (chain->unknown_ca_at < chain->fallback_at)
+		chain->unknown_ca_at = chain->fallback_at;
+	for (uint32_t i = 0; i < chain->certificate_count; i++)
+		chain->certificates[i].has_unknown_ca |= chain->certificates[i].has_fallback_ca;
+}
+
 void chain_judge_in_cluster(
 	struct chain *chain, const struct trusted *trusted, const struct cluster_map *map, bool node_is_gone)
 {
@@ -588,6 +611,9 @@ void chain_judge_in_cluster(
 	chain_judge(chain, trusted);
 	if (chain->unknown_ca_at != 0 && map != NULL && !may_be_forgotten(chain, map))
 		reject_unknown_cas(chain);
+	if (chain->fallback_at != 0 &&
+		(map == NULL || !head_covers(chain, head_in_map(map, chain->incarnation), chain->fallback_at)))
+		doubt_fallback_cas(chain);
 }
 
 void chain_judge_head(struct chain *chain, const struct kept_head *kept)

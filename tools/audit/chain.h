@@ -19,7 +19,7 @@ enum {
 struct trusted_authority {
 	struct x509_st *certificate;
 	uint64_t until_epoch; /* of the first map without it; 0: it is pinned, or nobody knows */
-	bool is_fallback;     /* From the default cas.pem. It counts only for nodes that have left. */
+	bool is_fallback;     /* From the default cas.pem. It counts only up to meta's head of a former node. */
 };
 struct trusted { /* authorities, with the trust of whoever gave them */
 	unsigned count;
@@ -50,6 +50,7 @@ struct chain_certificate {
 	uint8_t issuer[SHA256_SIZE]; /* key of its authority */
 	uint64_t out;		     /* sequence of the record since which that is not pinned; 0: it is */
 	bool has_unknown_ca;	     /* No trusted CA has the key `issuer`, so the certificate is unverified. */
+	bool has_fallback_ca;	     /* Only the default cas.pem has that key. */
 };
 enum chain_origin { CHAIN_OFFLINE, CHAIN_OF_MEMBER, CHAIN_OF_FORMER_NODE };
 struct chain {
@@ -63,6 +64,7 @@ struct chain {
 	json_t *findings; /* array */
 	bool broken;	  /* A finding questions that the records are authentic, rather than what they say. */
 	enum chain_origin origin;
+	uint64_t fallback_at;	/* Sequence of the last certificate that only the default cas.pem vouches for; or 0. */
 	uint64_t unknown_ca_at; /* Sequence of the last record that changes to an unknown CA; 0 if none does. */
 	uint32_t certificate_count;
 	struct chain_certificate certificates[CERTIFICATES_MAX]; /* recorded, oldest first */

@@ -290,8 +290,8 @@ const struct error_code error_codes[] = {
 		"and pass the files to `domctl audit verify` with --cas and --heads, or the data directory with\n"
 		"--copy. After a restore, add the backup targets that have the earlier cluster's ledgers. The\n"
 		"time after a lost node's last upload stays a gap; --since asks about a later period.\n"
-		"A ledger is not verified if the cluster has forgotten its CA. Pass that with --cas; for\n"
-		"`domctl audit proof`, add a removed region's CA to cas.pem." },
+		"A ledger is not verified if the cluster has forgotten its CA. Pass that with --cas, unless it\n"
+		"was stolen; for `domctl audit proof`, add it to cas.pem." },
 	{ "DOM-S001", EXIT_CHECK, "degraded",
 		"A node is unreachable or unhealthy, a shard is under-replicated or has no leader, or a\n"
 		"residency counter is not 0. Run `domctl status details`." },

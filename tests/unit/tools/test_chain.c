@@ -422,6 +422,10 @@ static void a_removed_regions_ledger_is_unverified(void **state)
 	/* An archive may end before meta's head. Then only the region's absence explains the CA. */
 	write_ledger(&other, 50, 2);
 	assert_string_equal(judged_in(map, true, &other, NULL), "unverified");
+	/* A map that has kept the region's CAs has forgotten none. */
+	assert_true(place_parse("eu/ie/eu-west-1", &map->retired[map->retired_count++].region, NULL));
+	assert_string_equal(judged_in(map, true, &other, NULL), "certificate ");
+	map->retired_count = 0;
 	assert_true(place_parse("eu/ie/eu-west-1", &map->regions[map->region_count++].site.place, NULL));
 	assert_string_equal(judged_in(map, true, &other, NULL), "certificate ");
 	assert_string_equal(judged_in(map, true, &whole, &kept), "unverified"); /* The region was added again. */
@@ -454,6 +458,28 @@ static void a_forgery_after_a_regions_removal_is_a_finding(void **state)
 		trusted.at[i].is_fallback = false;
 	free(map);
 	take_leaf(&cast.eu, "eu-n1");
+}
+
+/* Whoever has stolen a CA in cas.pem can write all of this. */
+static void the_default_cas_count_only_up_to_metas_head(void **state)
+{
+	(void)state;
+	write_ledger(&whole, 50, 3);
+	const struct kept_head kept = head_of(&whole);
+	struct cluster_map *map = map_with_head(true, &kept);
+
+	for (unsigned i = 0; i < trusted.count; i++)
+		trusted.at[i].is_fallback = true;
+	assert_string_equal(judged_in(map, true, &whole, &kept), "");
+	write_rotation(&whole);
+	assert_string_equal(judged_in(map, true, &whole, &kept), "unverified");
+	write_ledger(&other, 60, 2);
+	assert_string_equal(judged_in(map, true, &other, NULL), "unverified");
+	write_ledger(&other, 60, 3);
+	assert_string_equal(judged_in(map, true, &other, &kept), "head unverified");
+	for (unsigned i = 0; i < trusted.count; i++)
+		trusted.at[i].is_fallback = false;
+	free(map);
 }
 
 static void only_a_members_earlier_ca_can_be_forgotten(void **state)
@@ -547,6 +573,7 @@ int main(void)
 		cmocka_unit_test(not_its_certificate), cmocka_unit_test(of_their_time),
 		cmocka_unit_test(a_removed_regions_ledger_is_unverified),
 		cmocka_unit_test(a_forgery_after_a_regions_removal_is_a_finding),
+		cmocka_unit_test(the_default_cas_count_only_up_to_metas_head),
 		cmocka_unit_test(only_a_members_earlier_ca_can_be_forgotten),
 		cmocka_unit_test(no_authority_is_silently_ignored),
 		cmocka_unit_test(any_number_of_policies_is_audited) };
