@@ -20,6 +20,7 @@ struct ask {
 	bool repeatable;     /* done twice is as good as done once */
 	bool maybe_proposed; /* went out and was not answered */
 	uint64_t node;	     /* to ask; ADMIN_ANY_NODE */
+	const char *seed;    /* The client's seed to ask in place of a node; or NULL. */
 	uint64_t deadline_ns;
 	uint64_t open_ns; /* when the question under way went out; 0: none is */
 	uint32_t rotate;  /* over candidates for meta's leader */
@@ -113,6 +114,8 @@ static struct endpoint *ask_endpoint(struct dom_call *call)
 	struct ask *ask = call->state;
 	if (ask->kind == ASK_CHANGE)
 		return meta_endpoint(call);
+	if (ask->seed)
+		return endpoint_of_address(client, ask->seed);
 	if (ask->node != ADMIN_ANY_NODE)
 		return endpoint_of_node(client, ask->node);
 	struct endpoint *endpoint = endpoint_any(client, NULL);
@@ -223,7 +226,7 @@ void ask_lost(struct run *run, bool delivered)
 	note_unreachable(call, delivered ? "the connection to the node was lost" : "cannot connect to the node");
 	if (ask->maybe_proposed && !ask->repeatable)
 		end_unanswered(call, STATUS_CANNOT_CONNECT);
-	else if (ask->kind == ASK_CHANGE || ask->node == ADMIN_ANY_NODE)
+	else if (ask->kind == ASK_CHANGE || (ask->node == ADMIN_ANY_NODE && !ask->seed))
 		pause_ask(call, ASK_PAUSE_MS * MS_NS);
 	else
 		end_unanswered(call, STATUS_CANNOT_CONNECT);
@@ -290,6 +293,15 @@ static void answered_map(struct dom_call *call, const struct message_map_reply *
 	call_end(call, kept ? STATUS_OK : STATUS_NO_MEMORY, "");
 }
 
+/* Lets a connected seed take the requests for its node, if those wait for DNS. */
+static void prefer_seed(struct dom_client *client, const struct endpoint *seed)
+{
+	if (seed->node != 0 || seed->claim == 0 || !dns_fault_of_node(client, seed->claim))
+		return;
+	endpoint_find(client, seed->claim, ENDPOINT_ACTIVE)->role = ENDPOINT_RETIRED;
+	endpoints_map_changed(client);
+}
+
 void ask_answered(struct run *run, struct slot *slot, const struct message *message, uint64_t now_ns)
 {
 	struct dom_call *call = run->call;
@@ -307,6 +319,8 @@ void ask_answered(struct run *run, struct slot *slot, const struct message *mess
 		end_unanswered(call, ask->refused != STATUS_OK ? ask->refused : STATUS_INVALID);
 		return;
 	}
+	if (ask->seed)
+		prefer_seed(call->client, endpoint);
 	if (endpoint->node != 0)
 		call_set_served_by(call, endpoint->node);
 	switch (ask->kind) {
@@ -372,7 +386,7 @@ static const struct call_kind ask_kind = {
 
 /* --- the face ------------------------------------------------------------------------------------------------- */
 
-static dom_call *ask_new(dom_client *client, unsigned kind, uint64_t node, const char *verb, struct bytes body,
+static dom_call *ask_prepare(dom_client *client, unsigned kind, uint64_t node, const char *verb, struct bytes body,
 	bool repeatable, uint32_t timeout_ms)
 {
 	static const struct bytes none;
@@ -392,7 +406,14 @@ static dom_call *ask_new(dom_client *client, unsigned kind, uint64_t node, const
 		memcpy(ask->verb, verb, strlen(verb) + 1);
 	else
 		call_refuse(call, DOM_TOO_LARGE, "the request exceeds the size limit; split the file");
-	return call_submit(call);
+	return call;
+}
+
+static dom_call *ask_new(dom_client *client, unsigned kind, uint64_t node, const char *verb, struct bytes body,
+	bool repeatable, uint32_t timeout_ms)
+{
+	struct dom_call *call = ask_prepare(client, kind, node, verb, body, repeatable, timeout_ms);
+	return call ? call_submit(call) : NULL;
 }
 
 dom_call *client_map(dom_client *client, uint32_t timeout_ms)
@@ -474,4 +495,20 @@ dom_call *client_ping(dom_client *client, uint64_t node, uint32_t timeout_ms)
 {
 	static const struct bytes none;
 	return ask_new(client, ASK_PING, node, "", none, true, timeout_ms);
+}
+
+dom_call *client_ping_seed(dom_client *client, uint32_t index, uint32_t timeout_ms)
+{
+	static const struct bytes none;
+	assert(index < client->bootstrap_count);
+	struct dom_call *call = ask_prepare(client, ASK_PING, ADMIN_ANY_NODE, "", none, true, timeout_ms);
+	if (!call)
+		return NULL;
+	((struct ask *)call->state)->seed = client->bootstraps[index];
+	return call_submit(call);
+}
+
+uint32_t client_seed_count(const dom_client *client)
+{
+	return client->bootstrap_count;
 }

@@ -48,6 +48,10 @@ const char *client_certificate_name(const dom_client *client);
 /* Measured round trip to a node: a fresh ping. version(0): microseconds. value(0): the struct feature_range of the
  * process that answered. */
 DOM_MUST dom_call *client_ping(dom_client *client, uint64_t node, uint32_t timeout_ms);
+/* The same for whichever node is at the seed with this index, which is below client_seed_count(). It fails as soon as
+ * the connection does. dom_call_served_by() names the node if its requests now take that connection. */
+DOM_MUST dom_call *client_ping_seed(dom_client *client, uint32_t index, uint32_t timeout_ms);
+uint32_t client_seed_count(const dom_client *client);
 /* Where an operation on this key would go from here and why, without sending anything: see client/router.h. */
 
 #endif

@@ -625,6 +625,39 @@ int verdict_exit(enum verdict verdict)
 	return verdict == VERDICT_WELL ? EXIT_OK : verdict == VERDICT_DEGRADED ? EXIT_CHECK : EXIT_QUORUM;
 }
 
+/* The client dials its seeds only until one answers, and then the addresses in the map. If DNS fails for those, the
+ * other seeds may still lead to the nodes. */
+static void ask_through_seeds(const struct session *session, uint32_t timeout_ms, struct answers *answers)
+{
+	const struct cluster_map *map = session->map;
+	const uint32_t seeds = client_seed_count(session->client);
+	bool skipped[MAP_NODES_MAX], needed = false;
+	dom_call *calls[MAP_NODES_MAX];
+
+	for (uint32_t i = 0; i < map->node_count; i++) {
+		skipped[i] = true;
+		needed |= node_status_blames_dns(&answers->statuses->at[i]);
+	}
+	if (!needed || seeds < 2)
+		return;
+	assert(seeds <= MAP_NODES_MAX);
+	for (uint32_t i = 0; i < seeds; i++)
+		if ((calls[i] = client_ping_seed(session->client, i, timeout_ms)) == NULL)
+			abort();
+	for (uint32_t i = 0; i < seeds; i++) {
+		const struct map_node *node =
+			dom_call_wait(calls[i]) == DOM_OK ? map_node_by_place(map, dom_call_served_by(calls[i])) : NULL;
+
+		if (node != NULL && node_status_blames_dns(&answers->statuses->at[node - map->nodes]))
+			skipped[node - map->nodes] = false;
+		dom_call_free(calls[i]);
+	}
+	session_send_each(session, "node.status", bytes_text("all"), timeout_ms, skipped, calls);
+	for (uint32_t i = 0; i < map->node_count; i++)
+		if (calls[i] != NULL)
+			deliver(calls[i], i, take_answer, answers);
+}
+
 void session_statuses(const struct session *session, uint32_t timeout_ms, struct statuses *statuses)
 {
 	const struct cluster_map *map = session->map;
@@ -653,6 +686,7 @@ void session_statuses(const struct session *session, uint32_t timeout_ms, struct
 		else
 			dom_call_free(calls[i]);
 	}
+	ask_through_seeds(session, timeout_ms, &answers);
 	statuses_mark_unresolved(statuses, map);
 	statuses_mark_isolated(statuses);
 }
