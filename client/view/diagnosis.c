@@ -338,7 +338,7 @@ static void writability(struct diagnosis *diagnosis)
 
 static bool region_is_down(const struct region_health *region)
 {
-	return region->nodes > 1 && region->down == region->nodes;
+	return region->nodes > 1 && region->is_down;
 }
 
 static const char *const node_fixes[] = {
@@ -486,6 +486,20 @@ static void silent_nodes(struct diagnosis *diagnosis)
 			region_is_down(&diagnosis->health->regions[node->region]))
 			continue;
 		silent_node(diagnosis, node, status, diagnosis->blame[i]);
+	}
+}
+
+static void awaited_regions(struct diagnosis *diagnosis)
+{
+	for (uint32_t i = 0; i < diagnosis->map->region_count; i++) {
+		const struct policy *policy = diagnosis->health->regions[i].awaited_by;
+
+		if (policy != NULL)
+			advise(diagnosis, diagnosis->health->verdict,
+				json_sprintf("region %s has no nodes", diagnosis->map->regions[i].name),
+				json_sprintf("policy %s may store there, and has no shards until enough nodes join",
+					policy->name),
+				"start the nodes that the policy needs, then repeat the restore");
 	}
 }
 
@@ -861,6 +875,7 @@ json_t *diagnosis_items(const struct cluster_map *map, const struct statuses *st
 	locked_keys(&diagnosis);
 	for (uint32_t i = 0; i < statuses->count; i++)
 		node_conditions(&diagnosis, &statuses->at[i], diagnosis.blame[i]);
+	awaited_regions(&diagnosis);
 	meta(&diagnosis);
 	evictions(&diagnosis);
 	damaged_shards(&diagnosis);

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "policy/consent/approval.h"
+#include "policy/map/reach.h"
 #include "policy/map/restore_table.h"
 #include "policy/placement/latency.h"
 #include "client/view/backup_findings.h"
@@ -57,6 +58,83 @@ static void conditions_health(const struct cluster_map *map, const struct node_s
 	}
 }
 
+static const struct policy *policy_awaiting(const struct cluster_map *map, const struct map_region *region)
+{
+	for (const struct policy *policy = map->policies; policy < map->policies + map->policy_count; policy++)
+		if (policy_is_unplaced(map, policy->id) && policy_may_store(policy, &region->site))
+			return policy;
+	return NULL;
+}
+
+/* Appends "region a is unreachable" or, for the awaited ones, "regions b, c have no nodes". */
+static void describe_regions(
+	const struct cluster_map *map, const struct health *health, bool awaited, struct text *text)
+{
+	uint32_t chosen[MAP_REGIONS_MAX], count = 0;
+
+	for (uint32_t i = 0; i < map->region_count; i++)
+		if (awaited ? health->regions[i].awaited_by != NULL : health->regions[i].is_down)
+			chosen[count++] = i;
+	if (count == 0)
+		return;
+	text_add(text, text->size > 0 ? "; " : "");
+	for (uint32_t i = 0; i < count; i++) {
+		text_add(text, i > 0 ? ", " : count == 1 ? "region " : "regions ");
+		text_add(text, map->regions[chosen[i]].name);
+	}
+	if (awaited)
+		text_add(text, count == 1 ? " has no nodes" : " have no nodes");
+	else
+		text_add(text, count == 1 ? " is unreachable" : " are unreachable");
+}
+
+/* A region without nodes is normal if only clients are there. Decommissioned nodes are not expected to respond. */
+static void regions_health(const struct cluster_map *map, const struct statuses *statuses, struct health *health)
+{
+	struct text absence;
+
+	for (uint32_t i = 0; i < statuses->count; i++) {
+		const struct map_node *node = map_node_find(map, statuses->at[i].node);
+
+		if (node == NULL)
+			continue;
+		const bool down = node_health_of(&statuses->at[i]) == NODE_HEALTH_DOWN;
+
+		health->regions[node->region].nodes++;
+		health->regions[node->region].down += down;
+		health->regions[node->region].is_down |= down && node->state != NODE_GONE;
+	}
+	for (uint32_t i = 0; i < map->region_count; i++) {
+		struct region_health *region = &health->regions[i];
+
+		region->is_down &= region->down == region->nodes;
+		region->awaited_by = region->nodes == 0 ? policy_awaiting(map, &map->regions[i]) : NULL;
+	}
+	text_init(&absence, health->absence, sizeof(health->absence));
+	describe_regions(map, health, false, &absence);
+	const bool any_down = absence.size > 0;
+
+	describe_regions(map, health, true, &absence);
+	if (any_down)
+		worse(health, VERDICT_DEGRADED, "%s", health->absence, 0);
+}
+
+/* A missing region explains most other problems, so it comes before them. */
+static void name_absence_first(struct health *health)
+{
+	char symptom[sizeof(health->problem)];
+	struct text problem;
+
+	if (health->verdict == VERDICT_WELL || health->absence[0] == '\0' ||
+		strcmp(health->problem, health->absence) == 0)
+		return;
+	memcpy(symptom, health->problem, sizeof(symptom));
+	text_init(&problem, health->problem, sizeof(health->problem));
+	text_add(&problem, health->absence);
+	text_add(&problem, "; ");
+	text_add(&problem, symptom);
+}
+
 static void nodes_health(const struct cluster_map *map, const struct statuses *statuses, struct health *health)
 {
 	for (uint32_t i = 0; i < statuses->count; i++) {
@@ -68,11 +146,10 @@ static void nodes_health(const struct cluster_map *map, const struct statuses *s
 		if (node == NULL)
 			continue;
 		health->nodes++;
-		region->nodes++;
+		health->unseen += status->json == NULL;
 		health->alive += state == NODE_HEALTH_ALIVE;
 		health->dns_failures += node_status_blames_dns(status);
 		region->alive += state == NODE_HEALTH_ALIVE;
-		region->down += state == NODE_HEALTH_DOWN;
 		const bool can_vote =
 			replica_health_of(statuses, node->id, META_GROUP, health->meta_leader) == REPLICA_HEALTH_OK;
 
@@ -157,6 +234,7 @@ void health_of(const struct cluster_map *map, const struct statuses *statuses, s
 	if (health->copy_checks.undecided > 0)
 		worse(health, VERDICT_DEGRADED, "the copies of %s differ, and no majority agrees",
 			copy_group_name(health->copy_checks.first_undecided).text, 0);
+	regions_health(map, statuses, health);
 	nodes_health(map, statuses, health);
 	health->meta_unseen = health->meta_leader == 0 && health->alive == 0 && health->dns_failures > 0;
 	if (group_is_damaged_everywhere(map, statuses, NULL))
@@ -189,6 +267,7 @@ void health_of(const struct cluster_map *map, const struct statuses *statuses, s
 		worse(health, VERDICT_DEGRADED,
 			"erasure is overdue%s: %llu replicas have kept deleted data for longer than erase_within", "",
 			health->erasures_late);
+	name_absence_first(health);
 }
 
 /* How far the node's ledger goes, by the head that meta keeps. */

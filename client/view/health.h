@@ -8,6 +8,9 @@
 enum verdict { VERDICT_WELL = 0, VERDICT_DEGRADED = 1, VERDICT_UNAVAILABLE = 2 };
 struct region_health {
 	uint32_t nodes, alive, down, shards, leaders, under_copied;
+	bool is_down; /* It has nodes, and none responds. */
+	const struct policy
+		*awaited_by; /* It has no node, and this policy, which may store there, has no shards yet. */
 };
 struct health {
 	enum verdict verdict;
@@ -26,7 +29,9 @@ struct health {
 	uint64_t purges_pending, purges_total, erasures_late, erasures_late_total;
 	struct copy_checks copy_checks;
 	struct region_health regions[MAP_REGIONS_MAX];
-	char problem[400]; /* the worst one; "" when well */
+	uint32_t unseen;   /* Nodes that sent no status. The totals above leave them out. */
+	char absence[200]; /* Names the regions that are down or awaited; "" if there are none. */
+	char problem[400]; /* The worst one, after `absence`; "" when well. */
 };
 void health_of(const struct cluster_map *map, const struct statuses *statuses, struct health *health);
 json_t *health_item(

@@ -4,6 +4,7 @@
 #include "client/view/health.h"
 #include "policy/prefix_lint.h"
 #include "policy/map/resolve.h"
+#include "policy/map/subject_directory.h"
 
 void rule_findings_visit(const struct cluster_map *map, rule_finding_fn *visit, void *arg)
 {
@@ -43,7 +44,45 @@ static void add_advice(void *arg, const struct rule_finding *finding)
 			finding->flaw->cure));
 }
 
+/* False if the directory serves every region that uses the home. */
+static bool advise_of_gap(
+	const struct cluster_map *map, const struct policy *directory, const struct policy *home, json_t *items)
+{
+	const struct map_region *region = subject_directory_gap(map, directory, home);
+
+	if (region == NULL)
+		return false;
+	const bool writes = subject_directory_needs_writes(map, region, home);
+
+	json_array_append_new(items,
+		json_pack("{sssososo}", "urgency", "soon", "what",
+			json_sprintf("subjects of home %s cannot be %s from region %s", home->name,
+				writes ? "created" : "looked up", region->name),
+			"why", json_sprintf("their directory, policy %s, does not allow that region", directory->name),
+			"do",
+			json_sprintf("add %s to read_from%s of policy %s, then run `domctl cluster up` or `domctl "
+				     "policy apply`",
+				region->site.place.text, writes ? " and write_from" : "", directory->name)));
+	return true;
+}
+
+void rule_findings_of_directories(const struct cluster_map *map, json_t *items)
+{
+	for (const struct map_binding *at = map->bindings; at < map->bindings + map->binding_count; at++) {
+		const struct policy *directory =
+			at->subject == SUBJECT_NONE ? NULL : map_policy_find(map, at->directory);
+
+		for (unsigned i = 0; directory != NULL && i < at->among_count; i++) {
+			const struct policy *home = map_policy_find(map, at->among[i]);
+
+			if (home != NULL && advise_of_gap(map, directory, home, items))
+				break;
+		}
+	}
+}
+
 void rule_findings_advise(const struct cluster_map *map, json_t *degraded, json_t *soon)
 {
 	rule_findings_visit(map, add_advice, &(struct advice_lists){ degraded, soon });
+	rule_findings_of_directories(map, soon);
 }

@@ -18,5 +18,7 @@ void rule_findings_visit(const struct cluster_map *map, rule_finding_fn *visit, 
 
 /* Appends doctor's advice items: unsafe findings to `degraded`, the others to `soon`. */
 void rule_findings_advise(const struct cluster_map *map, json_t *degraded, json_t *soon);
+/* Appends an item for each subject binding whose directory excludes a region from which one of its homes is used. */
+void rule_findings_of_directories(const struct cluster_map *map, json_t *items);
 
 #endif

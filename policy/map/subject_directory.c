@@ -178,12 +178,18 @@ bool subject_directory_rules(const struct cluster_map *map, const struct policy 
 	return true;
 }
 
+bool subject_directory_needs_writes(
+	const struct cluster_map *map, const struct map_region *region, const struct policy *home)
+{
+	return policy_may_write(home, &region->site) || region_may_store(map, (uint32_t)(region - map->regions), home);
+}
+
 const struct map_region *subject_directory_gap(
 	const struct cluster_map *map, const struct policy *directory, const struct policy *home)
 {
 	for (uint32_t i = 0; i < map->region_count; i++) {
 		const struct site *site = &map->regions[i].site;
-		const bool writes = policy_may_write(home, site) || region_may_store(map, i, home);
+		const bool writes = subject_directory_needs_writes(map, &map->regions[i], home);
 
 		if ((writes && !policy_may_write(directory, site)) ||
 			((writes || policy_may_read(home, site)) && !policy_may_read(directory, site)))

@@ -14,6 +14,9 @@ void subject_directory_name(struct bytes prefix, unsigned attempt, char name[POL
 bool subject_directory_rules(const struct cluster_map *map, const struct policy *const homes[], unsigned count,
 	const struct policy *previous, struct policy *policy) MUST;
 
+/* Whether the region must be able to write to the home's directory, because it writes or stores the home's subjects. */
+bool subject_directory_needs_writes(
+	const struct cluster_map *map, const struct map_region *region, const struct policy *home);
 /* A region where `home` stores or serves data but from which the directory cannot be used as it must be, or NULL. */
 const struct map_region *subject_directory_gap(
 	const struct cluster_map *map, const struct policy *directory, const struct policy *home);

@@ -1,4 +1,5 @@
 /* tools/cmd_doctor.c: domctl doctor: what is wrong, why, and what to do next. */
+#include <ctype.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -50,6 +51,8 @@ static void print_opening(const struct session *session, const struct health *he
 {
 	printf("%s is %s: %u of %u nodes are alive, %u of %u shards have a leader.", session->map->name,
 		verdict_text(health->verdict), health->alive, health->nodes, health->led, health->shards);
+	if (health->absence[0] != '\0')
+		printf(" %c%s.", toupper((unsigned char)health->absence[0]), health->absence + 1);
 	if (count == 0)
 		printf(" No problems found.\n");
 	else
@@ -90,8 +93,12 @@ int run_doctor(const struct invocation *invocation)
 	if (code != EXIT_OK)
 		return code == EXIT_CONNECT ? EXIT_QUORUM : code; /* as `status` has it */
 	begin_ns = clock_boot_ns();
-	session_statuses(
+	code = session_survey(
 		&session, invocation->timeout_ms < TIMEOUT_MS ? invocation->timeout_ms : TIMEOUT_MS, &statuses);
+	if (code != EXIT_OK) {
+		session_close(&session);
+		return code;
+	}
 	health_of(session.map, &statuses, &health);
 	items = diagnosis_items(
 		session.map, &statuses, &health, clock_wall_us(), (uint32_t)((clock_boot_ns() - begin_ns) / 1000000));

@@ -13,6 +13,7 @@
 #include "client/view/backup_findings.h"
 #include "client/view/feed.h"
 #include "client/view/health.h"
+#include "client/view/rule_findings.h"
 #include "tools/cli/wait.h"
 
 enum { STATUS_TIMEOUT_MS = 3000, WAIT_STEP_MS = 200, WAIT_DEFAULT_MS = 60000, DAYS_SOON = 30 };
@@ -75,11 +76,12 @@ static void warn_of_backups(const struct cluster_map *map)
 	json_decref(findings);
 }
 
-static void warn_of_feeds(const struct cluster_map *map, const struct statuses *statuses)
+static void warn_of_feeds_and_directories(const struct cluster_map *map, const struct statuses *statuses)
 {
 	json_t *findings = json_array();
 
 	feed_findings_advise(map, statuses, findings);
+	rule_findings_of_directories(map, findings);
 	for (size_t i = 0; i < json_array_size(findings); i++)
 		printf("%swarning%s     %s; see `domctl doctor`\n", paint(stdout, PAINT_WARN), paint(stdout, PAINT_OFF),
 			field_text(json_array_get(findings, i), "what"));
@@ -211,10 +213,14 @@ static void print_status(const struct session *session, const struct statuses *s
 			(unsigned long long)health->purges_pending, health->purges_pending == 1 ? "" : "s",
 			(unsigned long long)health->erasures_late);
 	show_copy_checks(&health->copy_checks, json_object_get(item, "copy_check"));
+	if (health->unseen > 0)
+		printf("%sunseen%s      %u of %u nodes sent no status, so their violations, deletions and disks are "
+		       "unknown\n",
+			paint(stdout, PAINT_WARN), paint(stdout, PAINT_OFF), health->unseen, health->nodes);
 	print_problems(item);
 	suggest_recovery(health);
 	warn_of_certificates(item);
-	warn_of_feeds(session->map, statuses);
+	warn_of_feeds_and_directories(session->map, statuses);
 	warn_of_backups(session->map);
 	show_proposals(json_object_get(item, "proposals"));
 	show_restores(session->map->restores);
@@ -255,10 +261,11 @@ int run_status(const struct invocation *invocation)
 			invocation, "DOM-U004", "the argument must be 'minimal' or 'details'", NULL, "got '%s'", depth);
 	code = session_open_with_map(&session, invocation, AS_READER);
 	if (code == EXIT_OK) {
-		session_statuses(&session,
+		code = session_survey(&session,
 			invocation->timeout_ms < STATUS_TIMEOUT_MS ? invocation->timeout_ms : STATUS_TIMEOUT_MS,
 			&statuses);
-		code = show_health(&session, &statuses, depth);
+		if (code == EXIT_OK)
+			code = show_health(&session, &statuses, depth);
 		statuses_free(&statuses);
 	} else if (code == EXIT_CONNECT) {
 		code = EXIT_QUORUM; /* nobody answers: unavailable, as far as one can see from here */

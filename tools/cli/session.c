@@ -22,6 +22,7 @@
 #include "tools/cli/wait.h"
 #include "tools/pki/pki.h"
 #include "wire/certificate_fault.h"
+#include "wire/message.h"
 
 #define PROPOSAL_MARKER " as proposal " /* Follows META_AWAITS_OWNERS and their names. */
 #define STILL_RUNNING	"the operation is still running"
@@ -689,6 +690,27 @@ void session_statuses(const struct session *session, uint32_t timeout_ms, struct
 	ask_through_seeds(session, timeout_ms, &answers);
 	statuses_mark_unresolved(statuses, map);
 	statuses_mark_isolated(statuses);
+}
+
+int session_survey(struct session *session, uint32_t timeout_ms, struct statuses *statuses)
+{
+	session_statuses(session, timeout_ms, statuses);
+	const struct node_status *leader = statuses_node(statuses, statuses_leader(statuses, META_GROUP));
+
+	if (leader == NULL || field_u64(leader->json, "map_epoch") <= session->map->epoch)
+		return EXIT_OK;
+	dom_call *call = client_map_of(session->client, leader->node, timeout_ms);
+
+	if (call == NULL)
+		abort();
+	statuses_free(statuses);
+	/* If the leader has just failed, the new statuses show that. */
+	const int code = epoch_of_answer(call) > session->map->epoch ? take_map(session, call) : EXIT_OK;
+
+	dom_call_free(call);
+	if (code == EXIT_OK)
+		session_statuses(session, timeout_ms, statuses);
+	return code;
 }
 
 bool session_find_outage(

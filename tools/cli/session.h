@@ -69,6 +69,9 @@ int session_wait_operations(struct session *session, const uint64_t ids[], size_
 
 /* --- what the nodes say ----------------------------------------------------------------------------- */
 void session_statuses(const struct session *session, uint32_t timeout_ms, struct statuses *statuses);
+/* The same for a verdict. If meta's leader has a newer map than the session, which may have its own from a node that is
+ * cut off, the session takes that map and asks again. Returns an exit code. */
+int session_survey(struct session *session, uint32_t timeout_ms, struct statuses *statuses);
 /* Asks the nodes whether unreachable or locked ones leave one of these policies without a quorum, and if so names them
  * in `phrase`. Policy 0 is meta; NULL stands for meta and every policy. */
 bool session_find_outage(

@@ -9,8 +9,10 @@
 #include <cmocka.h>
 
 #include "client/view/diagnosis.h"
+#include "client/view/feed.h"
 #include "client/view/items.h"
 #include "client/view/json.h"
+#include "client/view/quorum_findings.h"
 #include "client/view/states.h"
 #include "policy/map/inventory.h"
 
@@ -23,7 +25,7 @@ enum { NODES = 4 };
 #define LEAD   "{\"shard\":\"7\",\"role\":\"leader\",\"term\":2}"
 #define META   "{\"shard\":\"1\",\"role\":\"leader\",\"term\":2}"
 
-static struct map_region regions[2];
+static struct map_region regions[NODES];
 static struct map_node nodes[NODES];
 static struct policy policy;
 static struct map_binding binding = { .policy = 5 };
@@ -255,6 +257,95 @@ static void a_node_that_is_down_comes_before_the_election_that_it_causes(void **
 	assert_says(items, 1, "what", "1 of 1 shards have no leader");
 	assert_says(items, 1, "do", "wait a few seconds for the election");
 	assert_no_recovery_is_advised(items);
+}
+
+static void a_region_that_is_down_comes_before_its_shards(void **state)
+{
+	const char *const first = "{\"replicas\":[" META "," LEAD "]," WELL "}";
+	const char *const follower = "{\"replicas\":[" FOLLOW "]," WELL "}";
+
+	(void)state;
+	json_decref(diagnose((const char *const[NODES]){ first, follower, NULL, follower }));
+	assert_string_equal(health.problem, "node far/a/n3 is unreachable");
+	json_decref(diagnose((const char *const[NODES]){ first, follower, NULL, NULL }));
+	assert_string_equal(health.problem, "region far is unreachable");
+	assert_int_equal(health.unseen, 2);
+	json_decref(diagnose((const char *const[NODES]){ NULL, NULL, "{\"replicas\":[" META "," FOLLOW "]}", "{}" }));
+	assert_string_equal(health.problem, "region near is unreachable; shard 7 has no reachable leader");
+}
+
+static void a_region_without_nodes_is_named_only_if_a_policy_waits_for_it(void **state)
+{
+	struct policy policies[2] = { policy, { .id = 6, .name = "us", .copies = 1 } };
+	const char *const follower = "{\"replicas\":[" FOLLOW "]," WELL "}";
+	const char *const said[NODES] = { "{\"replicas\":[" META "," LEAD "]," WELL "}", follower, follower,
+		"{" WELL "}" };
+
+	(void)state;
+	regions[map.region_count++] = (struct map_region){ .name = "nyc", .site.place.text = "us/nyc" };
+	map.feature_level = FEATURE_INVENTORY;
+	json_decref(diagnose(said));
+	assert_int_equal(health.verdict, VERDICT_WELL);
+	assert_string_equal(health.absence, "");
+	assert_true(selector_parse("us", &policies[1].store_in.at[policies[1].store_in.count++], NULL));
+	policy_complete(&policies[1], FIELD_STORE_IN | FIELD_COPIES);
+	map.policies = policies;
+	map.policy_count = 2;
+	json_t *items = diagnose(said);
+
+	assert_string_equal(health.absence, "region nyc has no nodes");
+	assert_says(items, 0, "what", "region nyc has no nodes");
+	assert_says(items, 0, "why", "policy us");
+	json_decref(items);
+}
+
+static void a_quorum_that_needs_one_of_three_jurisdictions_is_named(void **state)
+{
+	static const char *const places[NODES] = { "eu/dub/a/n1", "eu/fra/a/n2", "us/nyc/a/n3", "us/sfo/a/n4" };
+	json_t *items = json_array();
+
+	(void)state;
+	for (uint16_t i = 0; i < NODES; i++) {
+		nodes[i] = (struct map_node){ .id = i + 1u, .region = i, .meta_voting = i < 3 };
+		assert_true(place_parse(places[i], &nodes[i].place, NULL));
+		regions[i] = (struct map_region){ .site.place = place_prefix(&nodes[i].place, 2) };
+	}
+	map.region_count = NODES;
+	map.bindings = &(
+		struct map_binding){ .subject = SUBJECT_BY_SEGMENT, .among_count = 1, .among = { 5 }, .directory = 5 };
+	quorum_findings_advise(&map, items);
+	assert_int_equal(json_array_size(items), 0);
+	memcpy(nodes[3].place.text, "ch", 2);
+	memcpy(regions[3].site.place.text, "ch", 2);
+	quorum_findings_advise(&map, items);
+	assert_says(items, 0, "what", "meta's quorum depends on jurisdiction eu");
+	assert_says(items, 1, "what", "the quorum of directory all depends on jurisdiction eu");
+	nodes[1].meta_voting = false;
+	nodes[3].meta_voting = true;
+	shard.replicas[1].node = 4;
+	quorum_findings_advise(&map, items);
+	assert_int_equal(json_array_size(items), 2);
+	json_decref(items);
+}
+
+static void a_feed_of_an_unknown_region_is_named(void **state)
+{
+	struct feed_definition feed = { .id = 9, .name = "crm", .consumer = "client:app@ams" };
+	struct map_former former = { .place.text = "eu/ams/a/n9" };
+	json_t *items = json_array();
+
+	(void)state;
+	statuses_free(&statuses);
+	map.access.settings.enabled = true;
+	map.feeds = &feed;
+	map.feed_count = 1;
+	feed_findings_advise(&map, &statuses, items);
+	assert_says(items, 0, "what", "nobody can read feed crm");
+	map.formers = &former;
+	map.former_count = 1;
+	feed_findings_advise(&map, &statuses, items);
+	assert_int_equal(json_array_size(items), 1);
+	json_decref(items);
 }
 
 static void a_decommissioned_node_is_no_fault(void **state)
@@ -779,6 +870,10 @@ int main(void)
 		cmocka_unit_test_setup(a_locked_key_is_named_once_and_first, set_up),
 		cmocka_unit_test_setup(a_locked_key_explains_replicas_that_were_never_created, set_up),
 		cmocka_unit_test_setup(a_node_that_is_down_comes_before_the_election_that_it_causes, set_up),
+		cmocka_unit_test_setup(a_region_that_is_down_comes_before_its_shards, set_up),
+		cmocka_unit_test_setup(a_region_without_nodes_is_named_only_if_a_policy_waits_for_it, set_up),
+		cmocka_unit_test_setup(a_quorum_that_needs_one_of_three_jurisdictions_is_named, set_up),
+		cmocka_unit_test_setup(a_feed_of_an_unknown_region_is_named, set_up),
 		cmocka_unit_test_setup(a_decommissioned_node_is_no_fault, set_up),
 		cmocka_unit_test_setup(full_disks_come_before_their_symptoms, set_up),
 		cmocka_unit_test_setup(a_slow_disk_comes_before_the_election_that_it_delays, set_up),
