@@ -90,12 +90,10 @@ static bool decode(struct node *node, const struct verb_call *call, struct feed_
 }
 
 /* An application that creates its feed at every start must still find it after its region has been removed. */
-static void name_caller_as_consumer(struct node *node, const struct verb_call *call, struct feed_definition *feed)
+static void keep_present_consumer(const struct cluster_map *map, struct feed_definition *feed)
 {
-	const struct cluster_map *map = node_meta_map(node);
 	const struct feed_definition *present = map_feed_by_name(map, feed->name);
 
-	node_access_principal(node, call->who, feed->consumer);
 	if (present != NULL && feed_consumer_region(present)[0] != '\0' &&
 		map_feed_belongs_to(map, present, feed->consumer))
 		memcpy(feed->consumer, present->consumer, sizeof(feed->consumer));
@@ -109,10 +107,15 @@ void feed_create_requested(struct node *node, const struct verb_call *call)
 	if (!decode(node, call, feed))
 		return;
 	feed->id = 0;
-	if (feed->consumer[0] == '\0' && node_map_in_force(node)->access.settings.enabled && !is_admin(node, call->who))
-		name_caller_as_consumer(node, call, feed);
-	if (admit(node, call, feed->consumer, feed))
-		admin_propose_checked(node, call->connection, call->request, &change);
+	const bool by_consumer = node_map_in_force(node)->access.settings.enabled && !is_admin(node, call->who);
+
+	if (by_consumer && feed->consumer[0] == '\0')
+		node_access_principal(node, call->who, feed->consumer);
+	if (!admit(node, call, feed->consumer, feed))
+		return;
+	if (by_consumer)
+		keep_present_consumer(node_meta_map(node), feed);
+	admin_propose_checked(node, call->connection, call->request, &change);
 }
 
 void feed_delete_requested(struct node *node, const struct verb_call *call)

@@ -937,6 +937,25 @@ static void test_a_feed_is_for_its_consumer_while_that_may_read_all_of_it(void *
 	assert_int_equal(verb(FEED_VERB_DELETE), STATUS_OK);
 }
 
+static void test_a_gateway_finds_the_feed_of_a_removed_region(void **state)
+{
+	(void)state;
+	let_indexer_read("own/");
+	define("own");
+	caller = &gateway;
+	strcpy(feed.consumer, "client:other@ams");
+	create();
+	strcpy(feed.consumer, "client:other@eu-west-1");
+	assert_int_equal(verb(FEED_VERB_CREATE), STATUS_CONFLICT);
+	struct cluster_map *meta = node_meta_map(server->node);
+
+	meta->retired[meta->retired_count++] = (struct map_retired){ .region.text = "eu/ams", .until_epoch = 1 };
+	assert_int_equal(verb(FEED_VERB_CREATE), STATUS_OK);
+	strcpy(feed.consumer, "client:indexer@eu-west-1");
+	assert_int_equal(verb(FEED_VERB_CREATE), STATUS_CONFLICT);
+	meta->retired_count--;
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -968,6 +987,7 @@ int main(void)
 		cmocka_unit_test(test_each_event_is_in_the_access_log),
 		cmocka_unit_test(test_a_place_that_may_not_read_gets_only_the_status),
 		cmocka_unit_test(test_a_feed_is_for_its_consumer_while_that_may_read_all_of_it),
+		cmocka_unit_test(test_a_gateway_finds_the_feed_of_a_removed_region),
 	};
 	return cmocka_run_group_tests(tests, set_up_cluster, tear_down_cluster);
 }
