@@ -183,6 +183,8 @@ struct auditing *auditing_of_ancestor(struct auditing *own, const struct ancesto
 		archive.map != NULL ? archive.map : own->map, &auditing->trusted);
 	if (archive.map != NULL)
 		auditing->forgotten_us = audit_forgotten_us(archive.map);
+	else
+		trusted_drop_epochs(&auditing->trusted);
 	add_nodes(auditing, &archive);
 	for (uint32_t i = 0; i < auditing->count; i++)
 		read_node(auditing, &archive, &auditing->at[i]);

@@ -123,6 +123,14 @@ int trusted_load_with_map(
 	return code;
 }
 
+void trusted_drop_epochs(struct trusted *trusted)
+{
+	for (struct trusted_authority *at = trusted->at; at < trusted->at + trusted->count; at++) {
+		at->is_fallback |= at->until_epoch != 0;
+		at->until_epoch = 0;
+	}
+}
+
 void trusted_free(struct trusted *trusted)
 {
 	for (unsigned i = 0; i < trusted->count; i++)

@@ -30,6 +30,9 @@ int trusted_load(const struct invocation *invocation, const char *file, struct t
  * cas.pem of --certs stands in for it. */
 int trusted_load_with_map(
 	const struct invocation *invocation, const char *cas, const struct cluster_map *map, struct trusted *trusted);
+/* For ledgers of another cluster than the map's. Their epochs cannot be compared with the map's, so its retired CAs
+ * count only as much as those in cas.pem. */
+void trusted_drop_epochs(struct trusted *trusted);
 void trusted_free(struct trusted *trusted);
 
 struct kept_head { /* by meta */

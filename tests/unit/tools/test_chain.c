@@ -482,6 +482,30 @@ static void the_default_cas_count_only_up_to_metas_head(void **state)
 	free(map);
 }
 
+/* A restored cluster counts its epochs from 1, and has removed the region at epoch 9. */
+static void a_predecessors_epochs_are_no_finding(void **state)
+{
+	(void)state;
+	const struct trusted all = trusted;
+	const struct kept_head none = { 0 };
+	struct cluster_map *map = map_with_head(true, &none);
+	struct ledger_record renewed = certificate_record();
+
+	renewed.map_epoch = 500;
+	write_ledger(&whole, 50, 1);
+	write_batch(&whole, &renewed, 1);
+	map->retired[map->retired_count++].until_epoch = 9;
+	take_authority(&cast.eu, &map->retired[0].authority);
+	trusted.count = 0;
+	trusted_add_map(map, &trusted);
+	assert_string_equal(judged_in(map, true, &whole, NULL), "certificate ");
+	trusted_drop_epochs(&trusted);
+	assert_string_equal(judged_in(map, true, &whole, NULL), "unverified");
+	trusted_free(&trusted);
+	trusted = all;
+	free(map);
+}
+
 static void only_a_members_earlier_ca_can_be_forgotten(void **state)
 {
 	(void)state;
@@ -574,6 +598,7 @@ int main(void)
 		cmocka_unit_test(a_removed_regions_ledger_is_unverified),
 		cmocka_unit_test(a_forgery_after_a_regions_removal_is_a_finding),
 		cmocka_unit_test(the_default_cas_count_only_up_to_metas_head),
+		cmocka_unit_test(a_predecessors_epochs_are_no_finding),
 		cmocka_unit_test(only_a_members_earlier_ca_can_be_forgotten),
 		cmocka_unit_test(no_authority_is_silently_ignored),
 		cmocka_unit_test(any_number_of_policies_is_audited) };
