@@ -229,6 +229,13 @@ static void taken_codec(struct codec codec, struct change_taken *taken)
 	codec_u64(codec, &taken->range_epoch);
 }
 
+static void finalized_codec(struct codec codec, struct change_finalized *finalized)
+{
+	codec_u64(codec, &finalized->node);
+	codec_u8(codec, &finalized->step);
+	codec_u64(codec, &finalized->unit);
+}
+
 static void away_codec(struct codec codec, struct change *change)
 {
 	CODEC_COUNT(codec, uint16_t, change->away_count, MAP_NODES_MAX);

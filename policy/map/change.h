@@ -121,6 +121,12 @@ struct change_taken {
 	uint64_t range_epoch; /* The shard's, when it took them. */
 };
 
+struct change_finalized {
+	uint64_t node; /* The sender. */
+	uint8_t step;  /* enum finalization_step */
+	uint64_t unit; /* The ID of the node or target that is done. */
+};
+
 /* --- the change --------------------------------------------------------------------------------------------- */
 
 struct change {
@@ -165,6 +171,7 @@ struct change {
 		uint8_t alias_secret[16];
 		struct held_record held;
 		struct change_taken taken;
+		struct change_finalized finalized;
 	};
 
 	/* Empty without CHANGE_HAS_RULES, so that plan IDs, signatures and proposals can treat all kinds alike. */

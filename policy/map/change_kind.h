@@ -190,7 +190,11 @@ struct change_info {
 	/* The shard has applied every held record that concerns it. */ \
 	X(CHANGE_RECORDS_TAKEN, 43, BODY(taken, taken_codec), .feature = FEATURE_ERASURE_RECORDS, \
 		.shard_at = ID_AT(taken.shard), .proposers = CHANGE_BY_ITS_SHARD, \
-		.traits = CHANGE_OF_SHARDS | CHANGE_KEEPS_RULES | CHANGE_KEEPS_SHARD_ORDER)
+		.traits = CHANGE_OF_SHARDS | CHANGE_KEEPS_RULES | CHANGE_KEEPS_SHARD_ORDER) \
+	/* A finalization step is done for one node or target. */ \
+	X(CHANGE_UNIT_FINALIZED, 44, BODY(finalized, finalized_codec), .feature = FEATURE_FINALIZATION_STEPS, \
+		.node_at = ID_AT(finalized.node), .proposers = CHANGE_BY_ITS_NODE, \
+		.traits = CHANGE_NEVER_SIGNED | CHANGE_MAY_LAG | CHANGE_KEEPS_RULES | CHANGE_KEEPS_SHARD_ORDER)
 /* clang-format on */
 
 enum change_kind {

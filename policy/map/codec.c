@@ -658,6 +658,8 @@ static void map_codec(struct codec codec, struct pass *pass)
 		codec_u64(codec, &map->alias_epoch);
 	if (map_feature(map, FEATURE_ALIAS_HINTS) && map->alias_epoch != 0)
 		recovered_homes_codec(codec, &map->recovered_homes);
+	if (map_feature(map, FEATURE_FINALIZATION_STEPS))
+		finalization_codec(codec, &map->finalization);
 	map_end_piece(codec, pass->cutter);
 	if (map_feature(map, FEATURE_FEEDS))
 		feed_section(codec, pass);
@@ -695,6 +697,7 @@ static void map_empty(struct cluster_map *map)
 	memset(&map->controller, 0, sizeof(map->controller));
 	backup_state_clear(&map->backup);
 	map->lineage.count = 0;
+	map->finalization = (struct finalization){ 0 };
 	map->forgotten_rebinds.overflow_until_us = map->forgotten_rebinds.count = 0;
 	inventory_clear(map->inventory);
 	restore_table_clear(map->restores);

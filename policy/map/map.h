@@ -11,6 +11,7 @@
 #include "base/pack.h"
 #include "policy/map/access_table.h"
 #include "policy/map/backup.h"
+#include "policy/map/finalization.h"
 #include "policy/map/consent_records.h"
 #include "policy/map/autopilot_state.h"
 #include "policy/ledger_record.h"
@@ -332,6 +333,7 @@ struct cluster_map {
 	struct controller_state controller;
 	struct backup_state backup;
 	struct lineage lineage;
+	struct finalization finalization;
 	struct forgotten_rebinds forgotten_rebinds;
 	struct restore_table *restores; /* In the map's block; see restore_table.h. */
 	struct inventory *inventory;	/* In the map's block; see inventory.h. */

@@ -675,6 +675,10 @@ uint64_t meta_digest(const struct cluster_map *map)
 	mix_u64(&digest, map->id_next);
 	if (map->alias_epoch != 0)
 		mix_u64(&digest, map->alias_epoch);
+	if (map->finalization.step != FINALIZATION_DONE) {
+		mix_u64(&digest, map->finalization.step);
+		mix_u64(&digest, map->finalization.next);
+	}
 	if (map->recovered_homes.count > 0) {
 		mix_u64(&digest, map->recovered_homes.dropped_epoch);
 		for (uint32_t i = 0; i < map->recovered_homes.count; i++) {

@@ -6,6 +6,8 @@
 #include <assert.h>
 #include <string.h>
 
+#include "replication/meta/meta_finalization.h"
+
 bool meta_judge_features(const struct cluster_map *map, const struct map_node *node, struct meta_result *result)
 {
 	const char *refusal = feature_refusal(node->features, map->feature_level);
@@ -96,7 +98,9 @@ static bool apply_feature_level(
 		return true;
 	if (level >= FEATURE_FORGOTTEN_VERSIONS && !map_feature(map, FEATURE_FORGOTTEN_VERSIONS))
 		meta_history_upgrade(map);
+	const uint8_t old_level = map->feature_level;
 	map->feature_level = level;
+	meta_finalization_begin(map, old_level);
 	if (meta_needs_zone_voters(map))
 		meta_voters_choose(map);
 	return true;

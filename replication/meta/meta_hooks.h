@@ -7,7 +7,7 @@
 
 /* Each row NAME needs a `const struct meta_hooks meta_NAME_hooks` in its feature's folder. Hooks run in this order,
  * which a release keeps, since all replicas must reach the same map. */
-#define META_HOOKS_LIST(X) X(restore) X(autopilot) X(backup)
+#define META_HOOKS_LIST(X) X(restore) X(autopilot) X(backup) X(finalization)
 
 /* What one feature remembers of the map while a change is applied. Meta cannot allocate, so the size is fixed. */
 struct meta_memo {

@@ -67,7 +67,8 @@
 	SERVICE(slices, struct slices)                                                                                 \
 	SERVICE(capture_history, struct capture_histories)                                                             \
 	SERVICE(links, struct links)                                                                                   \
-	SERVICE(admission, struct admission)
+	SERVICE(admission, struct admission)                                                                           \
+	SERVICE(finalization, struct finalization_reports)
 
 /* STATE(service, type, member of struct hosted), for the services that keep state for each replica. */
 #define REPLICA_STATES(STATE)                                                                                          \

@@ -5,6 +5,7 @@
 
 #include "tests/sim/story_central.h"
 #include "tests/sim/story_directory_outage.h"
+#include "tests/sim/story_finalization.h"
 #include "tests/sim/story_jurisdictions.h"
 #include "tests/sim/story_locking.h"
 
@@ -17,7 +18,7 @@ static const struct stories *const themes[] = { &stories_faults, &stories_witnes
 	&stories_subject_outsiders, &stories_lost_subjects, &stories_reconcile, &stories_signed, &stories_restore_fence,
 	&stories_disk_space, &stories_damage, &stories_feeds, &stories_locking, &stories_central,
 	&stories_directory_outage, &stories_move_room, &stories_churn, &stories_restore_homes, &stories_counters,
-	&stories_succession, &stories_journal, &stories_overload, &stories_jurisdictions };
+	&stories_succession, &stories_journal, &stories_overload, &stories_jurisdictions, &stories_finalization };
 
 const struct scenario *scenario_at(unsigned index)
 {

@@ -5,6 +5,8 @@
 #include <string.h>
 
 #include "base/text.h"
+#include "policy/map/outage.h"
+#include "policy/upgrade/steps.h"
 #include "tools/cli/errors.h"
 #include "tools/cli/output.h"
 #include "tools/cli/session.h"
@@ -118,6 +120,17 @@ static void look(struct session *session, struct upgrade *upgrade)
 	statuses_free(&statuses);
 }
 
+static void show_running_step(const struct cluster_map *map)
+{
+	const uint64_t unit = finalization_awaited_unit(map);
+	const struct backup_target *target = backup_target_find(&map->backup, unit);
+
+	if (unit != 0)
+		fprintf(stderr, "finalization is %s, and waits for %s %s\n",
+			finalization_rows[map->finalization.step].activity, target != NULL ? "target" : "node",
+			target != NULL ? target->name : map_node_name(map, unit));
+}
+
 static void show(const struct session *session, const struct upgrade *upgrade)
 {
 	static const struct column columns[] = { { .title = "NODE", .field = "node", .right = true },
@@ -139,6 +152,7 @@ static void show(const struct session *session, const struct upgrade *upgrade)
 			printf(", and %u once the upgrade is finalized", upgrade->next);
 		printf("\n\n");
 		output_table(stdout, upgrade->nodes, columns, false);
+		show_running_step(map);
 	}
 	json_decref(items);
 }

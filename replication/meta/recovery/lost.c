@@ -5,6 +5,7 @@
 
 #include "policy/map/subject_binding.h"
 #include "replication/meta/backup/backup.h"
+#include "replication/meta/meta_finalization.h"
 #include "replication/meta/meta_internal.h"
 #include "replication/meta/restore/restore.h"
 
@@ -119,6 +120,7 @@ void meta_rebuild(struct cluster_map *map, const struct meta_rebuild *rebuild)
 	keep_one_host(map, survivor);
 	meta_replace_lost(map, count > 0 ? marked[0]->id : 0, rebuild->now_us);
 	meta_restore_observe(map, &(struct change){ .now_us = rebuild->now_us });
+	meta_finalization_observe(map);
 	/* The lost nodes may have archived later rules, which a restore would take for the current ones. */
 	meta_backup_renew_rules(map, rebuild->now_us);
 	map->epoch++;

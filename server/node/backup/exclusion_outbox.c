@@ -1,11 +1,12 @@
 /* The command that erases a subject, or opens it in a new home, also writes an outbox row, whose version is that of
  * the event. A pass reads a shard's rows a slice at a time and stores them in every target that may hold their
  * subjects. Only then does a leader delete them (E4). Any replica can make a pass, since the rows are committed. From
- * level 4 on new rows become erasure records instead (records.h), and passes find only those of before. */
+ * level 4 on new rows become erasure records instead (records.h), and passes find only those of before. From level 5 on
+ * a pass gives each of those a record too, and a row stays until the shard has that (E17). */
 #include <stdio.h>
 
 #include "base/time_units.h"
-#include "server/node/backup/exclusions.h"
+#include "server/node/backup/records.h"
 #include "server/node/core.h"
 #include "server/node/subject/subject_rows.h"
 #include "wire/txn.h"
@@ -29,6 +30,8 @@ struct outbox {
 	uint64_t due_ns;   /* Of the next pass; UINT64_MAX if none is needed. */
 	uint64_t began_ns; /* Of the running or last pass. */
 	bool running, found;
+	bool all_recorded;  /* The running pass converts rows, and has so far found a record for each. */
+	bool converted;	    /* A pass has ended that way. */
 	uint64_t map_epoch; /* When the pass began. */
 	uint32_t position;  /* Counts each subject binding once for each row type. */
 	struct key_scan scan;
@@ -103,9 +106,14 @@ static bool is_home(struct node *node, const struct hosted *hosted)
 	return false;
 }
 
+static bool needs_passes(const struct cluster_map *map)
+{
+	return map->backup.target_count > 0 || map->finalization.step == FINALIZATION_NODE_ERASURES;
+}
+
 void exclusion_outbox_notice(struct node *node, struct hosted *hosted)
 {
-	if (node_map_in_force(node)->backup.target_count == 0)
+	if (!needs_passes(node_map_in_force(node)))
 		return;
 	struct outbox *outbox = outbox_of(node, hosted->group);
 
@@ -130,6 +138,17 @@ enum exclusion_outcome exclusion_outbox_flush(
 	if (outcome == EXCLUSION_PENDING && outbox->running) /* It may have to stop waiting for another target. */
 		node_wake(node, SERVICE_ID(backup_exclusions), node_now_ns(node) + YIELD_MS * MS_NS);
 	return outcome;
+}
+
+bool exclusion_outbox_convert(struct node *node, const struct hosted *hosted)
+{
+	if (hosted->doomed || !is_home(node, hosted) || map_shard_find(node_map_in_force(node), hosted->group) == NULL)
+		return true;
+	struct outbox *outbox = outbox_of(node, hosted->group);
+
+	if (outbox != NULL && !outbox->converted && !outbox->running)
+		schedule(node, outbox, outbox->began_ns + RECHECK_MS * MS_NS);
+	return outbox != NULL && outbox->converted;
 }
 
 /* False for a row that is gone, or that a split has left behind. */
@@ -159,6 +178,55 @@ static bool read_row(
 		snprintf(item->policy, sizeof(item->policy), "%s", home->name);
 	}
 	return true;
+}
+
+/* The record is the one that the job would have left at level 4, with the row's version. */
+static void pack_record(
+	struct node *node, const struct hosted *hosted, struct bytes key, uint64_t version, struct packer *rows)
+{
+	const struct cluster_map *map = node_map_in_force(node);
+	uint8_t body[RECORD_BODY_MAX];
+	struct subject subject;
+	struct packer packer;
+	const enum subject_match match = subject_of_key(map, key, &subject);
+
+	assert(match == SUBJECT_KEY_RESERVED);
+	const enum subject_row row = subject_row_of(subject.binding, key);
+
+	pack_init(&packer, body, sizeof(body));
+	subject_record_pack(map, hosted, &subject, row, &packer);
+	assert(!packer.overflow);
+	record_row_encode(
+		&(struct record_row){ record_id_of_subject(subject.hash, (uint8_t)row), version, pack_result(&packer) },
+		rows);
+}
+
+/* Whether the replica has a record for each row of the slice, or needs none at this level. If not, and with
+ * `submits`, it proposes them. Nothing waits for that, so a shard without a quorum still serves its targets. */
+static bool record_slice(struct node *node, const struct outbox *outbox, struct hosted *hosted, bool submits)
+{
+	static_assert((int)EXCLUSION_ROWS_MAX <= (int)RECORDS_PER_STEP_MAX, "one step has the records of a slice");
+	const struct row_reader *read = outbox->scan.read;
+	struct exclusion item;
+	struct packer rows;
+
+	if (read->count == 0 || !map_feature(node_map_in_force(node), FEATURE_FINALIZATION_STEPS))
+		return true;
+	struct buffer *step = buffer_new(RECORDS_STEP_SIZE_MAX);
+
+	if (step == NULL)
+		return false;
+	pack_init(&rows, step->data, step->size);
+	pack_u8(&rows, RECORDS_ADD);
+	for (uint32_t i = 0; i < read->count; i++)
+		if (read_row(node, hosted, &read->rows[i], &item))
+			pack_record(node, hosted, buffer_bytes(read->rows[i].key), item.version, &rows);
+	const bool held = erasure_records_held(hosted, pack_result(&rows));
+
+	if (!held && submits && rows.size > 1)
+		erasure_records_submit(node, hosted, pack_result(&rows));
+	buffer_unref(step);
+	return held;
 }
 
 static void queue_slice(struct node *node, struct outbox *outbox, const struct hosted *hosted)
@@ -247,13 +315,18 @@ static enum exclusion_outcome slice_outcome(struct node *node, struct outbox *ou
 }
 
 /* The next pass shows whether it took effect. */
-static void delete_slice(struct node *node, const struct outbox *outbox, struct hosted *hosted)
+static void delete_slice(struct node *node, struct outbox *outbox, struct hosted *hosted)
 {
 	uint8_t packed[2 * EXCLUSION_ROWS_MAX * (TXN_PART_HEAD_MAX + SUBJECT_ROW_KEY_MAX)];
 	const struct row_reader *read = outbox->scan.read;
 	struct exclusion item;
 	struct packer parts;
 
+	for (uint32_t i = 0; i < node_map_in_force(node)->backup.target_count; i++) {
+		const struct delivery *delivery = delivery_of(node, outbox, target_at(node, i));
+
+		assert(!delivery->waiting && !delivery->failed); /* E4: every target has the rows. */
+	}
 	pack_init(&parts, packed, sizeof(packed));
 	for (uint32_t i = 0; i < read->count; i++) {
 		const struct bytes key = buffer_bytes(read->rows[i].key);
@@ -292,6 +365,7 @@ static void begin_pass(struct node *node, struct outbox *outbox, const struct ma
 	outbox->position = 0;
 	outbox->running = true;
 	outbox->found = false;
+	outbox->all_recorded = map_feature(node_map_in_force(node), FEATURE_FINALIZATION_STEPS);
 }
 
 static void end_pass(struct node *node, struct outbox *outbox, const struct hosted *hosted)
@@ -313,6 +387,7 @@ static void end_pass(struct node *node, struct outbox *outbox, const struct host
 		}
 	}
 	outbox->running = false;
+	outbox->converted = outbox->all_recorded;
 	if (outbox->found && driver_leads(hosted->driver))
 		schedule(node, outbox, node_now_ns(node) + (failed ? RETRY_MS : RECHECK_MS) * MS_NS);
 }
@@ -363,13 +438,18 @@ static void run_pass(struct node *node, struct outbox *outbox, struct hosted *ho
 		return;
 	}
 	if (read != NULL) {
-		if (outbox->queued_ns == 0)
+		if (outbox->queued_ns == 0) {
+			(void)record_slice(node, outbox, hosted, true);
 			queue_slice(node, outbox, hosted);
+		}
 		const enum exclusion_outcome outcome = slice_outcome(node, outbox);
 
 		if (outcome == EXCLUSION_PENDING)
 			return;
-		if (outcome == EXCLUSION_DONE && driver_leads(hosted->driver))
+		const bool recorded = record_slice(node, outbox, hosted, false);
+
+		outbox->all_recorded &= recorded;
+		if (outcome == EXCLUSION_DONE && recorded && driver_leads(hosted->driver))
 			delete_slice(node, outbox, hosted);
 		outbox->queued_ns = 0;
 		outbox->position += key_scan_advance(&outbox->scan);
@@ -387,7 +467,7 @@ static void run_outbox(struct node *node, struct outbox *outbox)
 	struct hosted *hosted = node_hosted(node, outbox->group);
 	const bool idle = !outbox->running && outbox->due_ns == UINT64_MAX;
 
-	if (shard == NULL || hosted == NULL || hosted->doomed || map->backup.target_count == 0 ||
+	if (shard == NULL || hosted == NULL || hosted->doomed || !needs_passes(map) ||
 		(idle && node_now_ns(node) > outbox->began_ns + IDLE_MS * MS_NS)) {
 		free_outbox(outbox);
 		return;
@@ -413,5 +493,19 @@ void exclusion_outboxes_close(struct node *node)
 	LIST_EACH_SAFE(at, &backup_exclusions_state(node)->outboxes)
 	{
 		free_outbox(LIST_ENTRY(at, struct outbox, link));
+	}
+}
+
+void exclusion_outboxes_check(const struct node *node)
+{
+	LIST_EACH_SAFE(at, &backup_exclusions_state(node)->outboxes)
+	{
+		const struct outbox *outbox = LIST_ENTRY(at, struct outbox, link);
+
+		/* E4: a pass keeps a queued slice, and skips for a target only the rows that an earlier pass found. */
+		assert(outbox->queued_ns == 0 || (outbox->running && outbox->scan.read != NULL));
+		assert(outbox->covered_version <= outbox->seen_version);
+		for (unsigned i = 0; i < BACKUP_TARGETS_MAX; i++)
+			assert(!outbox->deliveries[i].deferred || outbox->deliveries[i].failed);
 	}
 }

@@ -47,6 +47,7 @@ static void clear_target(struct exclusion_target *target)
 {
 	if (target->job != NULL)
 		target->job->target = NULL;
+	record_conversion_end(target);
 	backup_listing_clear(&target->listing);
 	free(target->listed.at);
 	free(target->leftovers.at);
@@ -86,8 +87,10 @@ struct exclusion_target *exclusion_target_of(struct node *node, uint64_t id)
 bool exclusion_enqueue(struct node *node, struct exclusion_target *target, const struct exclusion *item)
 {
 	node_wake(node, SERVICE_ID(backup_exclusions), 0);
-	if (!item->in_outbox)
+	if (!item->in_outbox) {
+		target->queue_is_recorded = false;
 		exclusion_file_touch(node);
+	}
 	return target->queued < QUEUE_MAX && ARRAY_APPEND(target->queue, target->queued, *item);
 }
 
@@ -185,6 +188,7 @@ static void take_result(struct exclusion_job *job, struct exclusion_target *targ
 	if (job->stored != STATUS_OK) {
 		fail_store(job->node, target, job->began_ns);
 	} else if (job->batch.count > 0) {
+		assert(job->batch.count <= target->queued); /* E4: the batch is still the front of the queue. */
 		target->queued -= job->batch.count;
 		memmove(target->queue, target->queue + job->batch.count, target->queued * sizeof(*target->queue));
 		exclusion_file_touch(job->node);
@@ -363,6 +367,9 @@ static void notice_rows(struct node *node, struct hosted *hosted)
 
 static void map_changed(struct node *node)
 {
+	for (unsigned i = 0; node_map_in_force(node)->finalization.step == FINALIZATION_DONE && i < BACKUP_TARGETS_MAX;
+		i++)
+		record_conversion_end(&backup_exclusions_state(node)->targets[i]);
 	if (backup_exclusions_state(node)->file.loaded != NULL || node_map_in_force(node)->inventory->held_count > 0)
 		node_wake(node, SERVICE_ID(backup_exclusions), 0);
 }

@@ -49,6 +49,8 @@ struct exclusion_target {
 	uint64_t leftovers_until_ns; /* When they must be listed again. */
 	uint64_t leftovers_result;   /* The ID of the latest backup that had ended when they were listed. */
 	struct backup_error error;
+	struct conversion *conversion; /* NULL outside a finalization; see record_convert.c. */
+	bool queue_is_recorded;	       /* Shards have all that is queued, so the file omits it. */
 };
 
 struct exclusion_file {
@@ -85,8 +87,11 @@ void exclusion_outbox_notice(struct node *node, struct hosted *hosted); /* A lea
 /* Whether the target has all rows that the replica had applied at `since_ns`. */
 enum exclusion_outcome exclusion_outbox_flush(
 	struct node *node, const struct hosted *hosted, const struct exclusion_target *target, uint64_t since_ns);
+/* Whether a pass has found an erasure record for every row of the replica. If not, it asks for a pass. */
+bool exclusion_outbox_convert(struct node *node, const struct hosted *hosted);
 void exclusion_outboxes_run(struct node *node);
 void exclusion_outboxes_close(struct node *node);
+void exclusion_outboxes_check(const struct node *node); /* Asserts the invariants. */
 
 /* exclusion_receipt.c */
 /* Whether the target may hold what the request erases. If not, it gets no exclusion, and the receipt omits it.

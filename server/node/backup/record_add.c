@@ -1,6 +1,7 @@
 /* See records.h. Adding a record twice changes nothing, so nobody waits for a proposal: whoever wants a record repeats
  * it until a replica has applied it. */
 #include "base/sha256.h"
+#include "base/time_units.h"
 #include "policy/backup/users.h"
 #include "server/node/backup/records.h"
 #include "server/node/core.h"
@@ -8,6 +9,8 @@
 
 #define VERB_OFFER "backup.records.offer" /* A shard, a token, and a RECORDS_ADD. Token 0: it is for the leader. */
 #define VERB_HELD  "backup.records.held"  /* The token. */
+
+enum { FIRST_PAUSE_MS = 20, PAUSE_DOUBLINGS_MAX = 5 };
 
 void erasure_record_pack(const struct exclusion_record *record, struct bytes salt, struct packer *rows)
 {
@@ -80,6 +83,32 @@ void erasure_records_offer(struct node *node, uint64_t to, uint64_t shard, uint6
 	buffer_unref(body);
 }
 
+/* A replica on this node answers soonest. Otherwise each is asked twice, since it cannot have the rows at first. */
+static uint64_t recipient_of(const struct node *node, const struct map_shard *shard, uint32_t offers)
+{
+	const struct hosted *hosted = node_hosted(node, shard->id);
+
+	if (hosted != NULL && !driver_is_witness(hosted->driver) && node_leader_heard(node, hosted))
+		return node_self(node);
+	return shard->replicas[offers / 2 % shard->replica_count].node;
+}
+
+void record_offer_send(struct node *node, struct record_offer *offer, const struct map_shard *shard, struct bytes step)
+{
+	const uint32_t doublings = offer->offers < PAUSE_DOUBLINGS_MAX ? offer->offers : PAUSE_DOUBLINGS_MAX;
+
+	offer->offer_ns = node_now_ns(node) + ((uint64_t)FIRST_PAUSE_MS << doublings) * MS_NS;
+	if (offer->token == 0)
+		offer->token = node_random(node) | 1;
+	erasure_records_offer(node, recipient_of(node, shard, offer->offers++), shard->id, offer->token, step);
+}
+
+static void note_held(struct node *node, uint64_t token)
+{
+	record_handover_held(node, token);
+	record_conversion_held(node, token);
+}
+
 /* E14: a merge's source takes no record that its handover could miss. */
 static bool is_leaving(const struct cluster_map *map, uint64_t shard)
 {
@@ -136,7 +165,7 @@ void erasure_records_offered(struct node *node, uint64_t from, struct bytes body
 		if (token != 0 || driver_leads(hosted->driver))
 			erasure_records_submit(node, hosted, step);
 	} else if (token != 0 && from == node_self(node)) {
-		record_handover_held(node, token);
+		note_held(node, token);
 	} else if (token != 0) {
 		verb_send(
 			node, from, VERB_HELD, bytes_of((const uint8_t *)body.data + sizeof(uint64_t), sizeof(token)));
@@ -152,5 +181,5 @@ void erasure_records_acknowledged(struct node *node, uint64_t from, struct bytes
 	const uint64_t token = unpack_u64(&unpacker);
 
 	if (unpack_end(&unpacker) && token != 0)
-		record_handover_held(node, token);
+		note_held(node, token);
 }

@@ -5,46 +5,30 @@
 #include "server/node/backup/records.h"
 #include "server/node/core.h"
 
-enum { FIRST_PAUSE_MS = 20, PAUSE_DOUBLINGS_MAX = 5 };
+enum { NO_MEMORY_PAUSE_MS = 100 };
 enum { UNASKED_MS = 30000 }; /* A handover ends once no hook has waited for it for so long. */
 
 struct handover {
-	struct record_walk walk; /* Its key is the destination shard. */
-	uint64_t asked_ns;	 /* When a hook last waited for it. */
-	uint64_t token;		 /* Of the slice that is on offer; 0 if there is none. */
-	uint64_t offer_ns;	 /* When to offer it next. */
-	uint32_t offers;	 /* Of that slice. */
-	bool held;		 /* The destination has it. */
+	struct record_walk walk;   /* Its key is the destination shard. */
+	uint64_t asked_ns;	   /* When a hook last waited for it. */
+	struct record_offer offer; /* Of the present slice. */
 };
-
-/* A replica on this node answers soonest. Otherwise each is asked twice, since it cannot have the rows at first. */
-static uint64_t recipient_of(const struct node *node, const struct map_shard *shard, uint32_t offers)
-{
-	const struct hosted *hosted = node_hosted(node, shard->id);
-
-	if (hosted != NULL && !driver_is_witness(hosted->driver) && node_leader_heard(node, hosted))
-		return node_self(node);
-	return shard->replicas[offers / 2 % shard->replica_count].node;
-}
 
 static void offer(struct node *node, struct handover *handover, const struct map_shard *destination)
 {
 	const struct row_reader *slice = handover->walk.read;
 	struct buffer *step = buffer_new(RECORDS_STEP_SIZE_MAX);
-	const uint32_t doublings = handover->offers < PAUSE_DOUBLINGS_MAX ? handover->offers : PAUSE_DOUBLINGS_MAX;
 	struct packer packer;
 
-	handover->offer_ns = node_now_ns(node) + ((uint64_t)FIRST_PAUSE_MS << doublings) * MS_NS;
-	if (step == NULL)
+	if (step == NULL) {
+		handover->offer.offer_ns = node_now_ns(node) + NO_MEMORY_PAUSE_MS * MS_NS;
 		return;
+	}
 	pack_init(&packer, step->data, step->size);
 	pack_u8(&packer, RECORDS_ADD);
 	for (uint32_t i = 0; i < slice->count; i++)
 		pack_raw(&packer, slice->rows[i].row->data, slice->rows[i].row->size);
-	if (handover->token == 0)
-		handover->token = node_random(node) | 1;
-	erasure_records_offer(node, recipient_of(node, destination, handover->offers++), destination->id,
-		handover->token, pack_result(&packer));
+	record_offer_send(node, &handover->offer, destination, pack_result(&packer));
 	buffer_unref(step);
 }
 
@@ -61,10 +45,10 @@ static bool hand_over(struct node *node, struct hosted *hosted, struct record_wa
 
 	if (slice == NULL)
 		return true;
-	if (slice->count > 0 && !handover->held && node_now_ns(node) >= handover->offer_ns)
+	if (slice->count > 0 && !handover->offer.held && node_now_ns(node) >= handover->offer.offer_ns)
 		offer(node, handover, destination);
-	if (slice->count > 0 && !handover->held) {
-		walk->due_ns = handover->offer_ns;
+	if (slice->count > 0 && !handover->offer.held) {
+		walk->due_ns = handover->offer.offer_ns;
 		return true;
 	}
 	record_walk_advance(node, walk);
@@ -78,8 +62,8 @@ void record_handover_held(struct node *node, uint64_t token)
 	{
 		struct record_walk *walk = LIST_ENTRY(at, struct record_walk, link);
 
-		if (walk->step == hand_over && ((struct handover *)walk)->token == token) {
-			((struct handover *)walk)->held = true;
+		if (walk->step == hand_over && ((struct handover *)walk)->offer.token == token) {
+			((struct handover *)walk)->offer.held = true;
 			node_wake(node, SERVICE_ID(backup_exclusions), 0);
 		}
 	}
@@ -146,4 +130,16 @@ bool record_handover_delays_removal(struct node *node, const struct hosted *host
 	const struct map_shard *heir = heir_of(node, hosted->key_policy);
 
 	return heir != NULL ? is_pending(node, hosted, heir->id) : !erasure_records_store_all(node, hosted);
+}
+
+/* E14: an acknowledgement counts only for the slice that was offered. */
+void record_handover_check(const struct record_walk *walk)
+{
+	const struct handover *handover = (const struct handover *)walk;
+
+	if (walk->step != hand_over)
+		return;
+	assert(walk->key != walk->group);
+	assert(!handover->offer.held || handover->offer.token != 0);
+	assert(handover->offer.token == 0 || walk->read != NULL);
 }

@@ -6,7 +6,9 @@
  *   record_delivery.c   stores them in the targets
  *   record_handover.c   gives them to another shard before theirs is removed
  *   record_held.c       takes those that meta has held until the shard existed
- *   record_prune.c      deletes those that no backup needs */
+ *   record_prune.c      deletes those that no backup needs
+ *   record_check.c      asserts their invariants, for the simulator
+ *   record_convert.c    makes them from the erasures of earlier levels, during a finalization */
 #ifndef DOMICILE_SERVER_NODE_BACKUP_RECORDS_H
 #define DOMICILE_SERVER_NODE_BACKUP_RECORDS_H
 
@@ -25,8 +27,18 @@ bool erasure_records_held(const struct hosted *hosted, struct bytes step);
 /* Proposes a step, or forwards a RECORDS_ADD to the leader. Either may be lost, so the caller checks and repeats. */
 void erasure_records_submit(struct node *node, struct hosted *hosted, struct bytes step);
 /* Sends a RECORDS_ADD to a replica of the shard, which may be on this node. If that has the rows,
- * record_handover_held() follows with `token`. Otherwise it submits them. */
+ * record_handover_held() and record_conversion_held() follow with `token`. Otherwise it submits them. */
 void erasure_records_offer(struct node *node, uint64_t to, uint64_t shard, uint64_t token, struct bytes step);
+
+/* One RECORDS_ADD on its way to a shard that may be on other nodes. Starts zeroed. */
+struct record_offer {
+	uint64_t token;	   /* 0 until it is first sent. */
+	uint64_t offer_ns; /* When to send it next. */
+	uint32_t offers;   /* How often it was sent. */
+	bool held;	   /* A replica has applied its rows. */
+};
+/* Offers the step to a replica that it chooses, and sets the time of the next attempt. */
+void record_offer_send(struct node *node, struct record_offer *offer, const struct map_shard *shard, struct bytes step);
 
 /* record_walk.c */
 struct record_walk;
@@ -67,17 +79,32 @@ enum exclusion_outcome erasure_records_flush(
 	struct node *node, const struct hosted *hosted, const struct backup_target *target, uint64_t since_ns);
 /* The same for every target that this node writes to, and all records. A failed delivery is repeated after a pause. */
 bool erasure_records_store_all(struct node *node, const struct hosted *hosted);
+void record_delivery_check(const struct record_walk *walk); /* Accepts any walk. */
 
 /* record_handover.c */
 /* The hooks `needs_log` and `keeps_replica`. They start the handover, and are true until it has ended. */
 bool record_handover_delays_merge(struct node *node, const struct hosted *hosted);
 bool record_handover_delays_removal(struct node *node, const struct hosted *hosted);
 void record_handover_held(struct node *node, uint64_t token);
+void record_handover_check(const struct record_walk *walk); /* Accepts any walk. */
 
 /* record_held.c */
 void held_records_run(struct node *node); /* Starts the walks of the shards that this node leads. */
 
 /* record_prune.c */
 void record_prune_begin(struct node *node, const struct hosted *hosted);
+
+/* record_convert.c */
+/* The work of the finalization steps on this node and on one target. Each returns true once that is done. */
+bool record_convert_node(struct node *node, uint64_t id);
+bool record_convert_target(struct node *node, uint64_t id);
+void record_conversion_held(struct node *node, uint64_t token);
+void record_conversion_end(struct exclusion_target *target);
+void record_conversion_check(const struct exclusion_target *target);
+
+/* record_check.c. Only the simulator calls these, between events. */
+void erasure_records_check(const struct node *node);
+void erasure_shard_check(const struct driver *driver);
+void erasure_record_rows_check(struct driver *driver); /* Reads every record. Only while driver_rows_whole(). */
 
 #endif

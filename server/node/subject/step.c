@@ -97,7 +97,7 @@ void subject_marker_pack(const struct node *node, const struct hosted *hosted, s
 		parts);
 }
 
-static void pack_record(const struct cluster_map *map, const struct hosted *hosted, const struct subject *subject,
+void subject_record_pack(const struct cluster_map *map, const struct hosted *hosted, const struct subject *subject,
 	enum subject_row row, struct packer *packer)
 {
 	const struct map_binding *binding = subject->binding;
@@ -128,7 +128,7 @@ void subject_outbox_pack(const struct node *node, const struct hosted *hosted, c
 
 	pack_init(&record, value, sizeof(value));
 	if (map_feature(map, FEATURE_ERASURE_RECORDS))
-		pack_record(map, hosted, subject, row, &record);
+		subject_record_pack(map, hosted, subject, row, &record);
 	assert(!record.overflow);
 	if (record.size > 0 || map->backup.target_count > 0)
 		txn_part_pack(&(struct txn_part){ .kind = TXN_PUT,

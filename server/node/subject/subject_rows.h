@@ -32,6 +32,9 @@ void subject_propose(
 	struct node *node, struct hosted *hosted, const struct step_origin *origin, const struct command *command);
 void subject_marker_pack(const struct node *node, const struct hosted *hosted, struct bytes key,
 	const struct subject_marker *marker, struct packer *parts);
+/* Encodes the erasure record for an outbox row in this replica of a home. */
+void subject_record_pack(const struct cluster_map *map, const struct hosted *hosted, const struct subject *subject,
+	enum subject_row row, struct packer *packer);
 /* Adds an outbox row if a backup may have the subject. From level 4 on its value is an erasure record, of at most
  * RECORD_BODY_MAX bytes, and the replica stores it as one. */
 void subject_outbox_pack(const struct node *node, const struct hosted *hosted, const struct subject *subject,

@@ -407,6 +407,17 @@ static void test_map_with_forgotten_rebinds(void **state)
 	golden_check("map-with-forgotten-rebinds", &map_block_format, &block, false);
 }
 
+static void test_map_with_finalization(void **state)
+{
+	static struct map_block block;
+	struct cluster_map *map = map_in(&block);
+
+	(void)state;
+	map->feature_level = FEATURE_FINALIZATION_STEPS;
+	SET(map->finalization, { FINALIZATION_TARGET_ERASURES, 11 });
+	golden_check("map-with-finalization", &map_block_format, &block, false);
+}
+
 /* --- changes ------------------------------------------------------------------------------------------------ */
 
 struct decoded {
@@ -480,6 +491,7 @@ static void test_changes(void **state)
 	CHANGE("alias-secret", CHANGE_ALIAS_SECRET, .alias_secret = "secret");
 	CHANGE("record-hold", CHANGE_RECORD_HOLD, .held = { 11, { 12, 13 }, 14, .subject_by = SUBJECT_BY_TAG });
 	CHANGE("records-taken", CHANGE_RECORDS_TAKEN, .taken = { 11, 12 });
+	CHANGE("unit-finalized", CHANGE_UNIT_FINALIZED, .finalized = { 11, FINALIZATION_TARGET_ERASURES, 12 });
 	CHANGE("hash-secret", CHANGE_HASH_SECRET, .hash_secret = "secret");
 	CHANGE("access", CHANGE_ACCESS, .access = { "digest", { true, 11, 12 }, 13, 14, SLICE("records"), "by" });
 	CHANGE("signing", CHANGE_SIGNING, .signing.required = 1, .signing.sequence = 11, .signed_digest = "digest",
@@ -890,6 +902,7 @@ int main(void)
 		cmocka_unit_test(test_map_with_host),
 		cmocka_unit_test(test_map_with_inventory),
 		cmocka_unit_test(test_map_with_forgotten_rebinds),
+		cmocka_unit_test(test_map_with_finalization),
 		cmocka_unit_test(test_changes),
 		cmocka_unit_test(test_backup_actions),
 		cmocka_unit_test(test_backup_records),

@@ -560,6 +560,8 @@ static unsigned uncovered_kind(const unsigned *accepted, const unsigned *refused
 		/* These need a restored cluster; test_meta_inventory.c has them. */
 		if (kind == CHANGE_RECORD_HOLD || kind == CHANGE_RECORDS_TAKEN)
 			continue;
+		if (kind == CHANGE_UNIT_FINALIZED) /* test_meta_finalization.c has it. */
+			continue;
 		if (kind != CHANGE_NODE_ADDRESSES && (accepted[kind] == 0 || refused[kind] == 0))
 			return kind;
 	}
