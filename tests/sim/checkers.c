@@ -8,12 +8,15 @@
 #include "base/hash.h"
 #include "replication/group/group_internal.h" /* read on every event: group_status would cost more than the run */
 #include "replication/group/hlc.h"
+#include "replication/meta/meta_hooks.h"
 #include "server/node/backup/capture_check.h"
+#include "server/node/backup/records.h"
 #include "server/node/check/internal.h"
 #include "server/node/outside.h"
 #include "server/node/subject/job_check.h"
 #include "server/node/health/disk_loss.h"
 #include "server/node/node_internal.h"
+#include "server/node/restore/fence.h"
 #include "server/replica/group_driver.h"
 #include "server/replica/subject/markers.h"
 #include "tests/sim/disk_model.h"
@@ -51,6 +54,7 @@ struct checkers {
 	unsigned group_count;
 	uint16_t buckets[BUCKETS]; /* position in groups + 1, by group; linear probing */
 	uint64_t observed;
+	uint64_t checked_epochs[WORLD_NODES_MAX]; /* Of the last map that was checked at each node. */
 	struct ledgers *ledgers;
 };
 
@@ -265,9 +269,29 @@ static void check_invariants(const struct node *node, uint64_t event)
 	capture_check(node);
 	if (event % CHECK_MARKERS_EVERY != 0 || engine_model_damaged())
 		return;
+	for (size_t i = 0; i < node->table_size; i++) {
+		if (node->table[i] == NULL || !driver_rows_whole(node->table[i]->driver))
+			continue;
+		markers_check(node->table[i]->driver);
+		erasure_record_rows_check(node->table[i]->driver);
+	}
+}
+
+/* After every event. Restores and the inventory are in the map, and so change only with its epoch. */
+static void check_erasures_and_restores(struct checkers *checkers, const struct world_node *at)
+{
+	const struct node *node = at->node;
+
+	if (!node->running)
+		return;
 	for (size_t i = 0; i < node->table_size; i++)
-		if (node->table[i] != NULL && driver_rows_whole(node->table[i]->driver))
-			markers_check(node->table[i]->driver);
+		if (node->table[i] != NULL)
+			erasure_shard_check(node->table[i]->driver);
+	erasure_records_check(node);
+	restore_fence_check(node);
+	if (node->map->epoch != 0 && node->map->epoch != checkers->checked_epochs[at->slot])
+		meta_hooks_assert_invariants(node->map);
+	checkers->checked_epochs[at->slot] = node->map->epoch;
 }
 
 void checkers_observe(struct world *world, struct world_node *node)
@@ -286,6 +310,7 @@ void checkers_observe(struct world *world, struct world_node *node)
 		world_fail(world, "node %u reports damage of its journal that did not happen", node->slot);
 	keys_observe(world, node);
 	ledgers_observe(world, world->checkers->ledgers, node);
+	check_erasures_and_restores(world->checkers, node);
 	if (world->checkers->observed % CHECK_EVERY == 0)
 		check_invariants(node->node, world->checkers->observed);
 	world->checkers->observed++;

@@ -8,6 +8,7 @@
 #include "base/array.h"
 #include "base/time_units.h"
 #include "policy/erasure/request.h"
+#include "server/daemon/restore/machine_check.h"
 #include "tests/sim/backups.h"
 
 enum { RESTART_POLL_MS = 100, PATIENCE_S = 400 }; /* A job gives up by itself after 300 s without progress. */
@@ -177,6 +178,8 @@ static void on_wake(struct world *world, void *arg, uint64_t value, struct buffe
 			world_at(world, job->action.until_ns, on_wake, job, 0, NULL);
 		if (job->action.kind == JOB_FINISHED)
 			end_machine(job);
+		else
+			restore_machine_check(&job->machine);
 	}
 	if (job->action.kind == JOB_FINISHED && !job->ended)
 		world_at(world, world->now_ns + RESTART_POLL_MS * MS_NS, on_wake, job, 0, NULL);

@@ -8,6 +8,7 @@
 #include "policy/restore/change.h"
 #include "replication/meta/restore/drill.h"
 #include "replication/meta/restore/held.h"
+#include "replication/meta/restore/rules_check.h"
 #include "replication/meta/meta_internal.h"
 
 /* One change that is being applied. */
@@ -671,6 +672,7 @@ void meta_restore_check(const struct cluster_map *map)
 	}
 	assert(first == table->task_count);
 	meta_drill_check(map);
+	meta_restore_rules_check(map);
 	meta_held_assert_invariants(map);
 	for (uint32_t i = 0; i < table->claim_count; i++)
 		assert(map_node_find(map, table->claims[i].node) != NULL);

@@ -198,6 +198,7 @@ static bool marker_confirms(
 
 bool restore_finish_probe(struct restore_writer *writer, const struct restore_batch *batch)
 {
+	assert(batch->reads && batch->route.probe != PROBE_NONE); /* F8 */
 	const bool confirmed = batch->route.probe != PROBE_ROWS && marker_confirms(writer, batch, &batch->histories[0]);
 
 	if (!confirmed || batch->route.entries) /* Otherwise the writes that follow show whether the job advances. */

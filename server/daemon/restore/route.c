@@ -59,6 +59,7 @@ static enum status put_in_batch(
 {
 	size_t slot = writer->open_count - 1;
 
+	assert(route.probe != PROBE_IMPOSSIBLE); /* F7 */
 	if (route.shard != 0) {
 		const struct map_shard *shard = router_shard_at(writer->map, route.policy, hash);
 

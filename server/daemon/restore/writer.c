@@ -25,6 +25,7 @@ static enum status renew_ticket(struct restore_writer *writer)
 	struct restore_refresh *refresh = &writer->refresh;
 	struct ticket_round *round = &refresh->round;
 
+	assert(!refresh->map && !refresh->exclusions); /* F6 */
 	if (round->port == NULL) {
 		if (refresh->failures > 1 && writer->port->moment.resumed_ns == refresh->resumed_ns)
 			return STATUS_IO; /* No outage explains the last failure. */

@@ -235,3 +235,18 @@ bool erasure_records_store_all(struct node *node, const struct hosted *hosted)
 	}
 	return all;
 }
+
+/* E4: the walk keeps a slice until the target has it, and queues one only in a round that has yet to reach its goal. */
+void record_delivery_check(const struct record_walk *walk)
+{
+	const struct delivery *delivery = (const struct delivery *)walk;
+
+	if (walk->step != deliver)
+		return;
+	assert(delivery->store != 0);
+	if (delivery->queued_ns == 0)
+		return;
+	assert(walk->read != NULL);
+	assert(delivery->began_ns != 0);
+	assert(walk->position < delivery->goal);
+}

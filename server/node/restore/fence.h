@@ -24,4 +24,7 @@ bool restore_fence_is_pending(struct node *node, uint64_t noted_ns);
 void restore_fence_propose(
 	struct node *node, struct hosted *hosted, const struct command *command, uint64_t ticket, uint64_t token);
 
+void restore_fence_check(
+	const struct node *node); /* Asserts the invariants. The simulator calls it after each event. */
+
 #endif
