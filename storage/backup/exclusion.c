@@ -79,7 +79,9 @@ enum status exclusion_batch_get(struct backup_store *store, const struct backup_
 
 		if (status == STATUS_OK)
 			return status;
-		if (worst == STATUS_NOT_FOUND)
+		/* Callers skip a damaged batch for good, so a copy that could not be read counts for more. */
+		if (worst == STATUS_NOT_FOUND ||
+			(worst == STATUS_CORRUPT && status != STATUS_CORRUPT && status != STATUS_NOT_FOUND))
 			worst = backup_fail(
 				error, status, "cannot tell what was erased after the backup: %s", cause.text);
 	}

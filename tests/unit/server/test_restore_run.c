@@ -262,6 +262,35 @@ static void test_a_deleted_exclusion_stops_the_job(void **state)
 	run_to(RESTORE_COMPLETE);
 }
 
+static enum status fail_copies(void *statuses, enum backup_call call, const char *name)
+{
+	(void)call;
+	return ((const enum status *)statuses)[bytes_starts_with(bytes_text(name), bytes_text("exclusions-copy/"))];
+}
+
+static void test_a_batch_is_damaged_only_if_no_copy_may_be_intact(void **state)
+{
+	/* The status of each copy, and of the batch. */
+	enum status cases[][EXCLUSION_COPIES + 1] = {
+		{ STATUS_CORRUPT, STATUS_CANNOT_CONNECT, STATUS_CANNOT_CONNECT },
+		{ STATUS_CANNOT_CONNECT, STATUS_CORRUPT, STATUS_CANNOT_CONNECT },
+		{ STATUS_CORRUPT, STATUS_NOT_FOUND, STATUS_CORRUPT },
+		{ STATUS_NOT_FOUND, STATUS_CORRUPT, STATUS_CORRUPT },
+	};
+	const struct exclusion_object object = { 1, 1 };
+	struct exclusion_batch batch;
+	struct backup_error error;
+
+	(void)state;
+	f.memory.fault = fail_copies;
+	for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+		f.memory.fault_arg = cases[i];
+		assert_int_equal(exclusion_batch_get(f.access.store, &f.access.catalog, object, &batch, &error),
+			cases[i][EXCLUSION_COPIES]);
+	}
+	f.memory.fault = NULL;
+}
+
 static void test_a_new_index_does_not_hide_a_lost_one(void **state)
 {
 	struct backup_error error;
@@ -321,6 +350,7 @@ int main(void)
 		TEST(test_a_target_that_takes_no_exclusions_stops_the_job),
 		TEST(test_level_2_has_no_tickets),
 		TEST(test_a_deleted_exclusion_stops_the_job),
+		TEST(test_a_batch_is_damaged_only_if_no_copy_may_be_intact),
 		TEST(test_a_new_index_does_not_hide_a_lost_one),
 		cmocka_unit_test_prestate_setup_teardown(
 			test_a_large_value_without_its_chunks_is_refused, set_up, tear_down, &f),
