@@ -10,6 +10,7 @@
 #include "policy/backup/change.h"
 #include "server/node/backup/records.h"
 #include "server/node/core.h"
+#include "server/node/node_internal.h"
 #include "tests/sim/backup_read.h"
 #include "tests/sim/backups.h"
 #include "tests/sim/eraser.h"
@@ -28,6 +29,12 @@ struct exclusions {
 	size_t count;
 };
 
+struct hung_transfer {
+	struct world_node *node;
+	void (*job)(void *), (*done)(void *);
+	void *arg;
+};
+
 static const struct exclusion_origin drill = { "drill secret", true, "drill cluster" };
 
 static struct {
@@ -36,6 +43,8 @@ static struct {
 	struct sim_target *target;
 	struct exclusions expected;
 	uint64_t row_versions[SUBJECTS]; /* Of the outbox rows that wait. */
+	struct hung_transfer *hung;
+	size_t hung_count;
 } run;
 
 /* For the condition of a loop. False once `done` is true or the world has failed. */
@@ -333,6 +342,31 @@ static void crash_during(struct world *world, enum finalization_step step)
 		"a finalization step");
 }
 
+static void hang_transfer(void *node, void (*job)(void *), void (*done)(void *), void *arg)
+{
+	const struct hung_transfer transfer = { node, job, done, arg };
+
+	if (!ARRAY_APPEND(run.hung, run.hung_count, transfer))
+		abort();
+}
+
+/* As on a dead mount, no call to a target returns until the nodes' step has ended. No node may crash meanwhile. */
+static void finalize_while_targets_hang(struct world *world)
+{
+	for (unsigned slot = 0; slot < world->node_count; slot++)
+		world->nodes[slot].node->io.transfer = hang_transfer;
+	AWAIT(world, run.hung_count > 0, "a call to the target");
+	finalize(world, FEATURE_NEWEST);
+	AWAIT(world, world_newest_map(world)->finalization.step == FINALIZATION_TARGET_ERASURES,
+		"the nodes' step while a target hangs");
+	for (unsigned slot = 0; slot < world->node_count; slot++)
+		world->nodes[slot].node->io.transfer = world->nodes[slot].node->io.block;
+	for (size_t i = 0; i < run.hung_count; i++)
+		run.hung[i].node->node->io.transfer(
+			run.hung[i].node, run.hung[i].job, run.hung[i].done, run.hung[i].arg);
+	free(run.hung);
+}
+
 /* --- the scenarios --- */
 
 static bool new_target_has_all(struct world *world)
@@ -363,6 +397,7 @@ static void reach_new_target(struct world *world)
 	AWAIT(world, new_target_has_all(world), "the old erasures to reach a new target");
 	run.target->refuses_puts = false;
 	AWAIT(world, outbox_version(WAITING_ERASED) == 0 && outbox_version(WAITING_MOVED) == 0, "empty outboxes");
+	AWAIT(world, count_lines(world) == 0, "EXCLUSIONS to drain");
 }
 
 /* The nodes' step needs no target. The targets' step waits for one that cannot be read. */
@@ -370,13 +405,15 @@ static void convert(struct world *world)
 {
 	(void)add_stored(world, run.target, &run.expected);
 	add_lines(world, &run.expected);
+	const size_t lines = count_lines(world);
+
 	run.target->down_until_ns = UINT64_MAX;
 	finalize(world, FEATURE_NEWEST);
 	crash_during(world, FINALIZATION_NODE_ERASURES);
 	story_wait_ms(world, 2000);
 	install(world, FEATURE_NEWEST);
-	if (count_lines(world) != 0)
-		world_fail(world, "EXCLUSIONS still has lines after their conversion");
+	if (count_lines(world) != lines)
+		world_fail(world, "EXCLUSIONS has given up a line that its target lacks");
 	if (world_newest_map(world)->finalization.step != FINALIZATION_TARGET_ERASURES)
 		world_fail(world, "the finalization has ended without reading the target");
 	run.target->down_until_ns = 0;
@@ -404,6 +441,19 @@ static void play_through_level_4(struct world *world)
 		install(world, FEATURE_NEWEST);
 		expect_old_forms(world, "at level 4");
 		convert(world);
+	}
+	free(run.expected.at);
+}
+
+static void play_with_hung_target(struct world *world)
+{
+	if (erase_at_old_level(world)) {
+		(void)add_stored(world, run.target, &run.expected);
+		add_lines(world, &run.expected);
+		install(world, FEATURE_NEWEST);
+		finalize_while_targets_hang(world);
+		AWAIT(world, world_newest_map(world)->finalization.step == FINALIZATION_DONE, "the targets' step");
+		reach_new_target(world);
 	}
 	free(run.expected.at);
 }
@@ -445,6 +495,8 @@ static const struct scenario scenarios[] = {
 		level_2_knobs, play_direct },
 	{ "finalize-4", "the erasures of level 3 become records in a cluster that is already at level 4", level_3_knobs,
 		play_through_level_4 },
+	{ "finalize-hung-target", "the nodes' erasures become records while their target hangs", level_3_knobs,
+		play_with_hung_target },
 	{ "finalize-no-target", "outbox rows become records although their target was removed", level_3_knobs,
 		play_without_target },
 };

@@ -1,5 +1,5 @@
 /* Keeps the exclusions in the data directory while a target does not take them (E10), except those that a shard has.
- * From level 4 on a shard has every new one, and the file only drains. Finalizing to level 5 empties it.
+ * From level 4 on a shard has every new one, and the file only drains.
  * The file has a map epoch, and then a target's ID and a batch of one for each exclusion.
  * It is written on the event loop, but only while a target fails or is slow. See exclusions.h. */
 #include "base/log.h"
@@ -67,7 +67,7 @@ static bool encode(struct node *node, struct packer *packer)
 			uint8_t encoded[BATCH_SIZE_MAX];
 			struct packer batch;
 
-			if (target->queue[j].in_outbox || target->queue_is_recorded)
+			if (target->queue[j].in_outbox)
 				continue;
 			pack_init(&batch, encoded, sizeof(encoded));
 			exclusion_batch_encode(

@@ -148,6 +148,8 @@ bool exclusion_outbox_convert(struct node *node, const struct hosted *hosted)
 
 	if (outbox != NULL && !outbox->converted && !outbox->running)
 		schedule(node, outbox, outbox->began_ns + RECHECK_MS * MS_NS);
+	if (outbox != NULL && !outbox->converted && outbox->running) /* It may have to stop waiting for a target. */
+		node_wake(node, SERVICE_ID(backup_exclusions), node_now_ns(node) + YIELD_MS * MS_NS);
 	return outbox != NULL && outbox->converted;
 }
 
@@ -273,13 +275,23 @@ static bool delays_request(struct node *node, struct outbox *outbox)
 	return false;
 }
 
-/* A target that hangs must not keep a restore or receipt from using another. It gets the rows in a later pass. */
+/* Without a leader no row gets its record, and deferring a slow target in every pass would starve that target. */
+static bool delays_conversion(struct node *node, const struct outbox *outbox)
+{
+	const struct hosted *hosted = node_hosted(node, outbox->group);
+
+	return node_map_in_force(node)->finalization.step == FINALIZATION_NODE_ERASURES && !outbox->converted &&
+	       node_leader_heard(node, hosted);
+}
+
+/* A target that hangs must not keep a restore or receipt from using another, nor the rows from getting their records.
+ * It gets the rows in a later pass. */
 static bool defer_slow_targets(struct node *node, struct outbox *outbox)
 {
 	const uint64_t due_ns = outbox->queued_ns + YIELD_MS * MS_NS;
 	struct exclusion_target *target;
 
-	if (!delays_request(node, outbox))
+	if (!delays_request(node, outbox) && !delays_conversion(node, outbox))
 		return false;
 	if (node_now_ns(node) < due_ns) {
 		node_wake(node, SERVICE_ID(backup_exclusions), due_ns);

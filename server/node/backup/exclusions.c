@@ -87,10 +87,8 @@ struct exclusion_target *exclusion_target_of(struct node *node, uint64_t id)
 bool exclusion_enqueue(struct node *node, struct exclusion_target *target, const struct exclusion *item)
 {
 	node_wake(node, SERVICE_ID(backup_exclusions), 0);
-	if (!item->in_outbox) {
-		target->queue_is_recorded = false;
+	if (!item->in_outbox)
 		exclusion_file_touch(node);
-	}
 	return target->queued < QUEUE_MAX && ARRAY_APPEND(target->queue, target->queued, *item);
 }
 

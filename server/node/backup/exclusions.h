@@ -50,7 +50,6 @@ struct exclusion_target {
 	uint64_t leftovers_result;   /* The ID of the latest backup that had ended when they were listed. */
 	struct backup_error error;
 	struct conversion *conversion; /* NULL outside a finalization; see record_convert.c. */
-	bool queue_is_recorded;	       /* Shards have all that is queued, so the file omits it. */
 };
 
 struct exclusion_file {

@@ -27,8 +27,8 @@ static void check_queue(const struct exclusion_file *file, const struct exclusio
 
 	for (size_t i = 0; i < target->queued; i++) {
 		assert(target->queue[i].version != 0); /* E1: a restore would never apply it. */
-		/* E10, E17: a shard has the exclusion, or the file has it or is about to. */
-		assert(target->queue[i].in_outbox || target->queue_is_recorded || is_saved);
+		/* E10: a shard has the exclusion, or the file has it or is about to. */
+		assert(target->queue[i].in_outbox || is_saved);
 	}
 }
 

@@ -3,8 +3,9 @@
  * A hash does not tell its policy, so such an exclusion goes to the first shard of every policy that the target may
  * hold and that may have had the name. Whoever can write to the target may add records to those policies anyway (E16).
  *
- * E17: an old form of an erasure is given up only after a replica has applied its record. A record's ID follows from
- * its content, so work that is repeated after a crash adds nothing. */
+ * E17: the conversion gives up no old form of an erasure. A line stays in EXCLUSIONS until its target has it, because
+ * a restore's fence relies on that unless the key's own shard has the record. A record's ID follows from its content,
+ * so work that is repeated after a crash adds nothing. */
 #include "base/array.h"
 #include "base/log.h"
 #include "base/time_units.h"
@@ -243,7 +244,6 @@ static struct conversion *conversion_of(struct node *node, struct exclusion_targ
 /* Works on a copy, because the queue goes on draining. At this level nothing joins the queue without a record. */
 static bool convert_queue(struct node *node, struct exclusion_target *target)
 {
-	struct takers takers;
 	bool is_new;
 	struct conversion *conversion = conversion_of(node, target, &is_new);
 
@@ -254,17 +254,7 @@ static bool convert_queue(struct node *node, struct exclusion_target *target)
 		record_conversion_end(target);
 		return false;
 	}
-	if (conversion == NULL || !convert_items(node, conversion, target->id))
-		return false;
-	if (conversion->count == 0 || target->queue_is_recorded)
-		return true;
-	find_takers(node, target->id, &takers);
-	if (takers.count > 0) { /* E17. Otherwise the file keeps them for the target, as before. */
-		target->queue_is_recorded = true;
-		exclusion_file_touch(node);
-		exclusion_file_save(node);
-	}
-	return true;
+	return conversion != NULL && convert_items(node, conversion, target->id);
 }
 
 bool record_convert_node(struct node *node, uint64_t id)
@@ -283,7 +273,7 @@ bool record_convert_node(struct node *node, uint64_t id)
 		if (hosted != NULL && hosted != node_meta(node))
 			done &= exclusion_outbox_convert(node, hosted);
 	}
-	return done && !backup_exclusions_state(node)->file.failing;
+	return done;
 }
 
 /* --- a target's exclusions ---------------------------------------------------------------------------------- */
