@@ -92,6 +92,7 @@ enum feature {
 	FEATURE_DAMAGE_RECORDS = 5,	/* a node keeps a file of the damage that it has found */
 	FEATURE_FLOW_CONTROL = 5,	/* two nodes that both support it exchange fragments and marks, at any level */
 	FEATURE_FINALIZATION_STEPS = 5, /* the map tracks the steps that convert what earlier levels left behind */
+	FEATURE_UNFILLED = 5,		/* a policy does not serve until `cluster restore` has filled it */
 	/* The next one: what is new with it, and FEATURE_NEWEST moves. */
 	FEATURE_NEWEST = FEATURE_COPY_CHECK,
 };

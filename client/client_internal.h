@@ -284,7 +284,7 @@ struct dom_call {
 	bool counted, has_ticket, more, degraded, gap, separable;
 	bool shares_admission; /* Another child of its parent counts against in_flight_max for it, except in a backlog.
 				*/
-	bool erases;	       /* A scan for the keys that dom_erase() is to delete. */
+	bool erases;	       /* A scan or write that is a step of dom_erase(). */
 	bool skips_unreadable; /* See client_embed_scan_readable(). */
 	bool releases_alias;   /* As in struct coordinator_spec. */
 	bool refused_by_node;  /* A node answered RESIDENCY_REFUSED. */

@@ -48,7 +48,11 @@ static void add_access_fields(const struct dom_call *call, struct message_reques
 		return;
 	ask->principal = bytes_text(call->actor.principal);
 	ask->origin = bytes_text(ask->principal.size > 0 ? call->actor.origin : NULL);
-	ask->erases = call->erases && ask->operation == OPERATION_SCAN && ask->key.size == call->key.size;
+	if (ask->operation == OPERATION_SCAN)
+		ask->erases = call->erases && ask->key.size == call->key.size;
+	else
+		ask->erases = call->erases && operation_is_write(ask->operation) &&
+			      map_feature(router_map(call->client->router), FEATURE_UNFILLED);
 }
 
 /* The ticket also goes with the directory entry that a write creates. */

@@ -435,7 +435,9 @@ struct message_request {
 	/* Level 2. The struct dom_actor for which a node asks; refused from other certificates. No origin without a
 	 * principal. */
 	struct bytes principal, origin;
-	bool erases;	       /* Level 2, SCAN: the keys are to be erased, so none may be hidden from the caller. */
+	/* Level 2, SCAN: the keys are to be erased, so none may be hidden from the caller. Level 5, also DELETE and
+	 * TXN: the request is a step of an erasure, which an unfilled policy accepts. */
+	bool erases;
 	struct bytes txn_step; /* Level 2, TXN: an encoded struct txn_step (wire/command_txn.h), or empty. */
 	uint64_t start_us;     /* Level 4, writes: see docs/internals/replication.md. 0: none. */
 };

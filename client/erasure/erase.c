@@ -243,9 +243,16 @@ static void start_scan(struct dom_call *call, struct erase *erase)
 static bool start_delete(struct dom_call *call, struct erase *erase, uint32_t slot, dom_bytes key)
 {
 	const dom_options options = request_options(call, true);
+	const struct bytes none = bytes_of(NULL, 0);
+	dom_call *child =
+		client_call_checked(call->client, OPERATION_DELETE, bytes_of(key.data, key.size), none, none, &options);
 
+	if (child != NULL) {
+		child->erases = true;
+		call_submit(child);
+	}
 	erase->phase = ERASE_DELETING;
-	return composite_adopt(call, slot, dom_delete(call->client, key, &options));
+	return composite_adopt(call, slot, child);
 }
 
 /* A policy that forbids writes stops the erasure before the keys of other policies are deleted. False: the call has

@@ -33,6 +33,8 @@ static void send(struct dom_call *call, uint8_t kind)
 	pack_init(&parts, memory, sizeof(memory));
 	large_pack_part(&parts, kind, &row, 0, none);
 	dom_call *child = client_call(call->client, OPERATION_TXN, none, pack_result(&parts), none, &options);
+	if (child != NULL)
+		child->erases = true;
 	(void)!composite_adopt(call, 0, child != NULL ? call_submit(child) : NULL);
 }
 

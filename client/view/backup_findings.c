@@ -6,6 +6,7 @@
 #include "policy/backup/summary.h"
 #include "policy/map/inventory.h"
 #include "policy/map/reach.h"
+#include "policy/map/unfilled.h"
 
 /* The alert DomicileBackupTooOld has the same limits. */
 enum { OVERDUE_INTERVALS = 2, OVERDUE_GRACE_S = 3600, UNSCHEDULED_AGE_S = 26 * 3600 };
@@ -62,7 +63,7 @@ static enum problem backup_problem_of(const struct cluster_map *map, const struc
 	const uint64_t limit_s = summary.every_s == 0 ? UNSCHEDULED_AGE_S
 						      : (uint64_t)summary.every_s * OVERDUE_INTERVALS + OVERDUE_GRACE_S;
 
-	if (!summary.has_target)
+	if (!summary.has_target || policy_is_unfilled(map, policy->name))
 		return PROBLEMS;
 	if (summary.failures > 0)
 		return FAILING;

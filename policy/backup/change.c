@@ -41,6 +41,8 @@ static const struct field fields[] = {
 	FIELD(BACKUP_CREATE, create.full, full),
 	FIELD(BACKUP_CREATE, create.rate, rate),
 	FIELD(BACKUP_CANCEL, cancel.run, run),
+	FIELD(BACKUP_EXPECT_RESTORE, expect_restore.marks_unfilled, full),
+	FIELD(BACKUP_BEGIN_DRILL, begin_drill.marks_unfilled, full),
 	FIELD(BACKUP_START_SCHEDULED, start_scheduled.target, target.id),
 	FIELD(BACKUP_START_SCHEDULED, start_scheduled.scheduled_us, target.scheduled_us),
 	FIELD(BACKUP_START_REPAIR, start_repair.target, target.id),

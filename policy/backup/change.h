@@ -24,7 +24,7 @@ enum backup_action {
 	/* From level 4. */
 	BACKUP_NOTE_IDENTITY = 16,
 	BACKUP_GIVE_UP_POLICY = 17,
-	/* The next three are an administrator's, and have no fields. They set the flags of struct restore_table. */
+	/* The next three are an administrator's. They set the flags of struct restore_table. */
 	BACKUP_EXPECT_RESTORE = 18, /* The cluster is no drill. If it is new, it awaits a restore. */
 	BACKUP_BEGIN_DRILL = 19,    /* The same, but it is a drill. */
 	BACKUP_START_AFRESH = 20,   /* It awaits none. */
@@ -83,6 +83,11 @@ struct backup_cancel {
 struct backup_add_ancestors {
 	struct lineage ancestors; /* Meta sets their times. */
 	struct bytes inheritance; /* Level 4: see policy/backup/inheritance.h. May be empty. Borrowed. */
+};
+
+/* Of BACKUP_EXPECT_RESTORE and BACKUP_BEGIN_DRILL. */
+struct backup_expect_restore {
+	bool marks_unfilled; /* `cluster restore` sends it. Meta ignores it below level 5. See policy/map/unfilled.h. */
 };
 
 struct backup_give_up_policy {
@@ -182,6 +187,7 @@ struct backup_change {
 		struct backup_create create;
 		struct backup_cancel cancel;
 		struct backup_give_up_policy give_up_policy;
+		struct backup_expect_restore expect_restore, begin_drill;
 		struct backup_start_scheduled start_scheduled;
 		struct backup_start_repair start_repair;
 		struct backup_note_gap note_gap;

@@ -17,7 +17,7 @@ CODEC_ITERATOR(inheritance_next_target, target_codec, struct inheritance_target)
 static void policy_entry_codec(struct codec codec, struct inheritance_policy *entry)
 {
 	codec_u64(codec, &entry->id);
-	inherited_policy_codec(codec, &entry->policy);
+	inherited_policy_codec(codec, &entry->policy, FEATURE_INVENTORY);
 }
 CODEC_ITERATOR(inheritance_next_policy, policy_entry_codec, struct inheritance_policy)
 CODEC_ITERATOR(inheritance_next_feed, pending_feed_codec, struct pending_feed)

@@ -5,18 +5,21 @@
 
 #include "base/text.h"
 #include "policy/map/inventory.h"
+#include "policy/map/restore_table.h"
 
 static bool is_awaited(const struct inherited_policy *policy)
 {
 	return policy->is_home && policy->unrestored && policy->awaited;
 }
 
-static const struct inherited_policy *find_awaited(const struct cluster_map *map, uint64_t policy)
+static const struct policy *find_awaited(const struct cluster_map *map, uint64_t policy)
 {
+	if (map->restores->all_unfilled)
+		return map_policy_find(map, policy);
 	const struct policy *found = map->inventory->policy_count > 0 ? map_policy_find(map, policy) : NULL;
 	const struct inherited_policy *inherited = found != NULL ? inventory_policy_by_name(map, found->name) : NULL;
 
-	return inherited != NULL && is_awaited(inherited) ? inherited : NULL;
+	return inherited != NULL && is_awaited(inherited) ? found : NULL;
 }
 
 bool policy_is_awaited(const struct cluster_map *map, uint64_t policy)
@@ -26,9 +29,10 @@ bool policy_is_awaited(const struct cluster_map *map, uint64_t policy)
 
 bool policy_is_wholly_awaited(const struct cluster_map *map, uint64_t policy)
 {
-	const struct inherited_policy *home = find_awaited(map, policy);
+	const struct policy *home = find_awaited(map, policy);
+	const struct inherited_policy *inherited = home != NULL ? inventory_policy_by_name(map, home->name) : NULL;
 
-	return home != NULL && !home->begun;
+	return inherited != NULL && !inherited->begun;
 }
 
 const char *awaited_home_of(const struct cluster_map *map, const struct map_binding *binding)
@@ -36,7 +40,7 @@ const char *awaited_home_of(const struct cluster_map *map, const struct map_bind
 	if (binding == NULL || binding->subject == SUBJECT_NONE)
 		return NULL;
 	for (unsigned i = 0; i < binding->among_count; i++) {
-		const struct inherited_policy *home = find_awaited(map, binding->among[i]);
+		const struct policy *home = find_awaited(map, binding->among[i]);
 
 		if (home != NULL)
 			return home->name;
@@ -49,6 +53,9 @@ const char *awaited_home_of_aliases(const struct cluster_map *map)
 	for (uint32_t i = 0; i < map->inventory->policy_count; i++)
 		if (is_awaited(&map->inventory->policies[i]))
 			return map->inventory->policies[i].name;
+	for (uint32_t i = 0; map->restores->all_unfilled && i < map->binding_count; i++)
+		if (awaited_home_of(map, &map->bindings[i]) != NULL)
+			return awaited_home_of(map, &map->bindings[i]);
 	return NULL;
 }
 

@@ -649,7 +649,7 @@ static void map_codec(struct codec codec, struct pass *pass)
 	}
 	if (map_feature(map, FEATURE_INVENTORY) && map->lineage.count > 0) {
 		lineage_inventoried_codec(codec, &map->lineage);
-		inventory_codec(codec, map->inventory, pass->cutter);
+		inventory_codec(codec, map->inventory, map->feature_level, pass->cutter);
 	}
 	if (map_feature(map, FEATURE_RESTORE_PLAN))
 		restore_table_codec(codec, map->restores, map->feature_level, pass->cutter);

@@ -168,12 +168,18 @@ void absent_target_codec(struct codec codec, struct absent_target *target)
 	CODEC_RAW(codec, target->identity);
 }
 
-void inherited_policy_codec(struct codec codec, struct inherited_policy *policy)
+void inherited_policy_codec(struct codec codec, struct inherited_policy *policy, uint8_t level)
 {
 	CODEC_CLEAR(codec, policy);
 	CODEC_TEXT(codec, policy->name);
 	codec_u64(codec, &policy->holders);
-	CODEC_FLAGS(codec, &policy->unrestored, &policy->begun, &policy->awaited, &policy->is_home);
+	if (level >= FEATURE_UNFILLED)
+		CODEC_FLAGS(codec, &policy->unrestored, &policy->begun, &policy->awaited, &policy->is_home,
+			&policy->unfilled, &policy->given_up);
+	else
+		CODEC_FLAGS(codec, &policy->unrestored, &policy->begun, &policy->awaited, &policy->is_home);
+	CODEC_CHECK(codec, !policy->unfilled || (policy->unrestored && policy->awaited));
+	CODEC_CHECK(codec, !policy->given_up || !policy->unrestored);
 	CODEC_RAW(codec, policy->cluster);
 }
 
@@ -198,7 +204,7 @@ static void held_codec(struct codec codec, struct inventory *inventory, struct m
 	map_end_piece(codec, cutter);
 }
 
-void inventory_codec(struct codec codec, struct inventory *inventory, struct map_cutter *cutter)
+void inventory_codec(struct codec codec, struct inventory *inventory, uint8_t level, struct map_cutter *cutter)
 {
 	CODEC_COUNT(codec, uint8_t, inventory->target_count, inventory->target_max);
 	CODEC_COUNT(codec, uint16_t, inventory->policy_count, inventory->policy_max);
@@ -209,7 +215,7 @@ void inventory_codec(struct codec codec, struct inventory *inventory, struct map
 	}
 	for (uint32_t i = 0; i < inventory->policy_count; i++) {
 		map_end_piece(codec, cutter);
-		inherited_policy_codec(codec, &inventory->policies[i]);
+		inherited_policy_codec(codec, &inventory->policies[i], level);
 		CODEC_CHECK(codec, inventory->policies[i].holders >> inventory->target_count == 0);
 	}
 	for (uint32_t i = 0; i < inventory->feed_count; i++) {
@@ -242,6 +248,6 @@ uint64_t inventory_digest(const struct inventory *inventory)
 
 	pack_init(&packer, bytes, sizeof(bytes));
 	removed_targets_codec(codec_writer(&packer), (struct removed_targets *)&inventory->removed, &digester.cutter);
-	inventory_codec(codec_writer(&packer), (struct inventory *)inventory, &digester.cutter);
+	inventory_codec(codec_writer(&packer), (struct inventory *)inventory, FEATURE_UNFILLED, &digester.cutter);
 	return digester.digest;
 }

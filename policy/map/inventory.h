@@ -28,6 +28,9 @@ struct inherited_policy {
 	bool awaited;	  /* With `unrestored`: `cluster restore` means to bring it back. See awaited.h. */
 	bool is_home;	  /* A subject binding of an ancestor had it among its homes. */
 	uint8_t cluster[LINEAGE_ID_SIZE]; /* The ancestor whose backups have those keys. */
+	/* Level 5. A successor inherits neither. */
+	bool unfilled; /* With `awaited`: the policy does not serve. See unfilled.h. */
+	bool given_up; /* Without `unrestored`: the operator has given up its keys. */
 };
 
 /* A predecessor's feed. It becomes a lost feed of this cluster in the change that binds its first key. */
@@ -40,13 +43,13 @@ struct inventory {
 	uint32_t target_count, policy_count, feed_count, held_count;
 	uint32_t target_max, policy_max, feed_max, held_max;
 	struct absent_target *targets;
-	struct inherited_policy *policies; /* Without absent targets, only the unrestored ones. */
+	struct inherited_policy *policies; /* Without absent targets, only those that are unrestored or given up. */
 	struct pending_feed *feeds;
 	struct held_record *held;	/* By rising version. See held.h. */
 	struct removed_targets removed; /* Also in a cluster without ancestors. inventory_codec() leaves it out. */
 };
 
-/* Whether the cluster lacks nothing. */
+/* Whether the cluster lacks nothing, and has given up no policy. */
 static inline bool inventory_is_empty(const struct cluster_map *map)
 {
 	return map->inventory->target_count + map->inventory->policy_count + map->inventory->feed_count == 0;
@@ -79,9 +82,10 @@ void inventory_clear(struct inventory *inventory);
 void inventory_copy(const struct inventory *inventory, struct inventory *to);
 uint64_t inventory_digest(const struct inventory *inventory);
 struct map_cutter;
-void inventory_codec(struct codec codec, struct inventory *inventory, struct map_cutter *cutter); /* May be NULL. */
+/* `level` is the feature level of the encoding. `cutter` may be NULL. */
+void inventory_codec(struct codec codec, struct inventory *inventory, uint8_t level, struct map_cutter *cutter);
 void absent_target_codec(struct codec codec, struct absent_target *target);
-void inherited_policy_codec(struct codec codec, struct inherited_policy *policy);
+void inherited_policy_codec(struct codec codec, struct inherited_policy *policy, uint8_t level);
 void pending_feed_codec(struct codec codec, struct pending_feed *feed);
 
 #endif

@@ -39,7 +39,7 @@ struct restore_table *restore_table_init(void *memory, const struct map_limits *
 void restore_table_clear(struct restore_table *table)
 {
 	table->count = table->task_count = table->claim_count = table->drill_count = 0;
-	table->is_drill = table->awaits_restore = false;
+	table->is_drill = table->awaits_restore = table->all_unfilled = false;
 }
 
 void restore_table_copy(const struct restore_table *table, struct restore_table *to)
@@ -47,6 +47,7 @@ void restore_table_copy(const struct restore_table *table, struct restore_table 
 	restore_table_clear(to);
 	to->is_drill = table->is_drill;
 	to->awaits_restore = table->awaits_restore;
+	to->all_unfilled = table->all_unfilled;
 	to->claim_count = table->claim_count;
 	memcpy(to->claims, table->claims, sizeof(to->claims));
 	to->drill_count = table->drill_count <= to->drill_max ? table->drill_count : 0;
@@ -149,7 +150,11 @@ void restore_table_codec(struct codec codec, struct restore_table *table, uint8_
 	CODEC_CHECK(codec, head % HAS_STATE <= PRUNE_CLAIMS_MAX);
 	CODEC_SET(codec, table->claim_count, codec_failed(codec) ? 0 : head % HAS_STATE);
 	if (head & HAS_STATE) {
-		CODEC_FLAGS(codec, &table->is_drill, &table->awaits_restore);
+		if (level >= FEATURE_UNFILLED)
+			CODEC_FLAGS(codec, &table->is_drill, &table->awaits_restore, &table->all_unfilled);
+		else
+			CODEC_FLAGS(codec, &table->is_drill, &table->awaits_restore);
+		CODEC_CHECK(codec, !table->all_unfilled || table->awaits_restore);
 		CODEC_CHECK(codec, level >= FEATURE_CLUSTER_RESTORE && (table->is_drill || table->awaits_restore));
 	}
 	for (uint32_t i = 0; i < table->claim_count; i++) {
@@ -173,7 +178,7 @@ uint64_t restore_table_digest(const struct restore_table *table)
 	uint64_t digest = hash64(bytes_of(table->claims, table->claim_count * sizeof(*table->claims)));
 	struct packer packer;
 
-	digest += table->is_drill + 2U * table->awaits_restore;
+	digest += table->is_drill + 2U * table->awaits_restore + 4U * table->all_unfilled;
 	for (uint32_t i = 0; i < table->drill_count; i++)
 		digest = hash64_seeded(bytes_of(&table->drills[i], sizeof(table->drills[i])), digest);
 	for (const struct restore_record *record = table->records; record < table->records + table->count; record++) {

@@ -66,6 +66,9 @@ struct restore_table {
 	/* The cluster is new, and has a predecessor. Its first backup would hide the predecessor's, so it starts none
 	 * until a restore writes or the operator chooses to start afresh. */
 	bool awaits_restore;
+	/* Level 5, with `awaits_restore`: `cluster restore` has read no backup yet, so any policy may lack keys. See
+	 * unfilled.h. */
+	bool all_unfilled;
 };
 
 /* For map.c. A map whose limits have no room for all restores gets none, which is no error: such maps only route. */

@@ -13,9 +13,12 @@
 #include <string.h>
 
 #include "base/text.h"
+#include "policy/backup/need.h"
 #include "policy/field.h"
 #include "policy/map/inventory.h"
 #include "policy/map/reach.h"
+#include "policy/map/restore_table.h"
+#include "policy/map/unfilled.h"
 #include "replication/meta/meta_abandon.h"
 #include "replication/meta/meta_away.h"
 #include "replication/meta/meta_batch.h"
@@ -1044,6 +1047,63 @@ static bool check_abandoned(const struct trial *trial)
 	return true;
 }
 
+/* Whether a restore has verified its backups, and is about to write. It creates their bindings at that point. */
+static bool restore_is_creating_rules(const struct cluster_map *map)
+{
+	for (uint32_t i = 0; i < map->restores->count; i++)
+		if (restore_record_waits(map->restores, &map->restores->records[i]))
+			return true;
+	return false;
+}
+
+/* UF3. The first unfilled policy that the marked binding would take keys from or bring them to; NULL if none. A policy
+ * may get the bindings that it had in the backups: from a restore, or as its first ones. */
+static const struct policy *unfilled_end(const struct trial *trial, const struct map_binding *binding)
+{
+	const struct cluster_map *map = trial->map;
+	const bool unset = trial->change->kind == CHANGE_BINDING_UNSET;
+	const bool is_new = binding->policy == 0 && binding->among_count == 0;
+	struct fenced ends = fenced_by(trial, binding);
+
+	if (ends.count == 0 || (is_new && trial->change->kind == CHANGE_APPLY && restore_is_creating_rules(map)))
+		return NULL;
+	const struct policy *named = unset ? NULL : policy_then_by_name(trial, mark_of(trial, binding)->policy);
+	const struct policy *existing = named ? map_policy_by_name(map, named->name) : NULL;
+	const struct map_binding *cover = unset && !binding->exact ? cover_now(map, prefix_of(binding)) : NULL;
+
+	if (named && binding->subject == SUBJECT_NONE && policy_is_unfilled(map, named->name) &&
+		(!is_new || (existing && backup_need_of(map, existing->id) != BACKUP_NEED_NONE)))
+		return named;
+	if (cover)
+		fence(&ends, cover->policy);
+	if (unset && binding->exact)
+		fence_all_prefixes(trial, 0, &ends);
+	for (unsigned i = 0; i < ends.count; i++) {
+		const struct policy *policy = map_policy_find(map, ends.policies[i]);
+
+		if (policy && policy_is_unfilled(map, policy->name))
+			return policy;
+	}
+	return NULL;
+}
+
+static bool check_unfilled(const struct trial *trial)
+{
+	if (!map_has_unfilled_policy(trial->map))
+		return true;
+	for (uint32_t i = 0; i < trial->map->binding_count; i++) {
+		const struct map_binding *binding = &trial->map->bindings[i];
+		const struct policy *unfilled = is_marked(binding) ? unfilled_end(trial, binding) : NULL;
+
+		if (unfilled)
+			return meta_refuse(trial->result, STATUS_CONFLICT, mark_of(trial, binding)->line,
+				TEXTS("policy ", unfilled->name, " is not restored yet, and ", name_of(binding).text,
+					" could move keys into or out of it"),
+				TEXTS(unfilled_fix(trial->map)));
+	}
+	return true;
+}
+
 static bool judge_counts(const struct change *change, struct meta_result *result)
 {
 	bool one = change->kind == CHANGE_BINDING_SET || change->kind == CHANGE_BINDING_UNSET;
@@ -1072,7 +1132,7 @@ static bool apply_rules(struct cluster_map *map, const struct change *change, st
 	find_prefix_policies(&trial);
 	good = good && judge_moves(&trial) && judge_ranges(&trial) && judge_tighten(&trial) &&
 	       judge_room(&trial, moving);
-	good = good && check_abandoned(&trial);
+	good = good && check_abandoned(&trial) && check_unfilled(&trial);
 	if (!good || change->dry_run) {
 		unmark(map);
 		return good;

@@ -8,10 +8,12 @@
 
 #include "base/pack.h"
 #include "policy/field.h"
+#include "policy/map/awaited.h"
 #include "policy/map/change.h"
 #include "policy/placement/plan.h"
 #include "policy/map/subject_binding.h"
 #include "server/node/control/admin.h"
+#include "server/node/restore/unfilled.h"
 #include "wire/large.h"
 
 uint8_t old_client_level(const struct message_hello *hello)
@@ -223,6 +225,21 @@ static bool carries_manifest(const struct message *message)
 	return false;
 }
 
+/* See unfilled_explain_miss(). */
+static bool is_doubtful_miss(const struct message *message)
+{
+	if (message->kind != MESSAGE_REPLY || message->reply.status != STATUS_NOT_FOUND)
+		return false;
+	const struct bytes detail = message->reply.detail;
+	char text[UNFILLED_TEXT_MAX];
+
+	if (detail.size == 0 || detail.size >= sizeof(text))
+		return false;
+	memcpy(text, detail.data, detail.size);
+	text[detail.size] = '\0';
+	return awaited_home_is_cause(text);
+}
+
 enum status old_client_send(struct connection *connection, uint8_t level, const struct message *message)
 {
 	if (level != 0 && level < FEATURE_LARGE_VALUES && carries_manifest(message)) {
@@ -237,6 +254,12 @@ enum status old_client_send(struct connection *connection, uint8_t level, const 
 		message->reply.status == STATUS_ACCESS_DENIED) {
 		struct message refusal = *message; /* The client would take an unknown status for a protocol error. */
 		refusal.reply.status = STATUS_RESIDENCY_REFUSED;
+		return connection_send(connection, &refusal);
+	}
+	if (level != 0 && level < FEATURE_INVENTORY && is_doubtful_miss(message)) {
+		struct message refusal = *message; /* The client does not know of awaited homes. */
+		refusal.reply.status = STATUS_QUORUM_UNAVAILABLE;
+		refusal.reply.more = true;
 		return connection_send(connection, &refusal);
 	}
 	if (level == 0 || !carries_newer_map(message, level))

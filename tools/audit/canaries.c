@@ -12,6 +12,7 @@
 #include "base/durable.h"
 #include "base/random.h"
 #include "policy/map/reach.h"
+#include "policy/map/unfilled.h"
 #include "tools/cli/errors.h"
 #include "tools/cli/form.h"
 #include "tools/cli/output.h"
@@ -178,7 +179,8 @@ int canaries_choose(struct canaries *canaries)
 		code = policy == NULL ? EXIT_NOT_FOUND : choose_of(canaries, policy, (uint32_t)keys);
 	}
 	for (uint32_t i = 0; i < map->policy_count && code == EXIT_OK && !flag_given(invocation, "policy"); i++) {
-		if (prefix_of(map, map->policies[i].id) != NULL && !policy_lacks_shards(map, &map->policies[i]))
+		if (prefix_of(map, map->policies[i].id) != NULL && !policy_lacks_shards(map, &map->policies[i]) &&
+			!policy_is_unfilled(map, map->policies[i].name))
 			code = choose_of(canaries, &map->policies[i], (uint32_t)keys);
 	}
 	if (code == EXIT_OK && canaries->count == 0)

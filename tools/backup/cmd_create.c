@@ -6,6 +6,7 @@
 #include "base/time_units.h"
 #include "client/admin.h"
 #include "client/view/backup.h"
+#include "policy/map/unfilled.h"
 #include "tools/backup/control.h"
 #include "tools/cli/errors.h"
 #include "tools/cli/output.h"
@@ -319,6 +320,13 @@ static int create(struct session *session, const struct backup_change *backup)
 	return wait ? follow(session, &backup->create, answer.id, &waiting) : report_backup(session, answer.id);
 }
 
+static void warn_of_unfilled(const struct cluster_map *map)
+{
+	for (const struct policy *at = map->policies; at < map->policies + map->policy_count; at++)
+		if (policy_is_unfilled(map, at->name))
+			fprintf(stderr, "warning: policy %s is not restored yet, so it is not backed up\n", at->name);
+}
+
 int run_backup_create(const struct invocation *invocation)
 {
 	struct backup_change backup;
@@ -330,6 +338,8 @@ int run_backup_create(const struct invocation *invocation)
 	pack_init(&policies, ids, sizeof(ids));
 	if (code == EXIT_OK)
 		code = read_request(&session, &backup, &policies);
+	if (code == EXIT_OK && backup.create.policies.size == 0)
+		warn_of_unfilled(session.map);
 	if (code == EXIT_OK)
 		code = create(&session, &backup);
 	session_close(&session);

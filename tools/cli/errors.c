@@ -100,7 +100,8 @@ const struct error_code error_codes[] = {
 	{ "DOM-Q001", EXIT_QUORUM, "no quorum",
 		"A majority of the shard's replicas, or of the meta group, is unreachable. Nothing was\n"
 		"written. `domctl status` lists unreachable nodes. Replicas never move to a forbidden place\n"
-		"to restore availability. If the nodes are lost for good, see docs/operations/lost-quorum.md." },
+		"to restore availability. If the nodes are lost for good, see docs/operations/lost-quorum.md.\n"
+		"A policy that `domctl cluster restore` has yet to fill refuses requests in the same way." },
 	{ "DOM-Q002", EXIT_UNKNOWN, "the outcome is unknown",
 		"The write was sent but not acknowledged in time. It may have been applied, or may still be.\n"
 		"Read the key before retrying, or retry with `key cas`." },
@@ -373,7 +374,8 @@ const struct error_code error_codes[] = {
 	{ "DOM-B029", EXIT_CONFIRM, "a new cluster must choose whether to restore its predecessor",
 		"Its targets have another cluster's backups. A restore uses a cluster's own backups first, so\n"
 		"it takes none until you have run `domctl cluster restore`, or have chosen to start without\n"
-		"that data with `domctl cluster up --confirm CLUSTER` or `domctl backup create`." },
+		"that data with `domctl cluster up --confirm CLUSTER` or `domctl backup create`. Once\n"
+		"`cluster restore` has run, only the first works." },
 	{ "DOM-A001", EXIT_CONFIRM, "needs confirmation",
 		"Pass -y, or --confirm NAME if the command's help requires it." },
 	{ "DOM-D001", EXIT_CHECK, "the local cluster did not start",

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "policy/map/reach.h"
+#include "policy/map/unfilled.h"
 #include "tools/recovery/check_pass.h"
 
 enum {
@@ -135,6 +136,13 @@ bool check_lacks_shards(const struct check *check, uint64_t policy)
 	const struct policy *rules = map_policy_find(check->map, policy);
 
 	return rules != NULL && policy_lacks_shards(check->map, rules);
+}
+
+bool check_lacks_subjects(const struct check *check, uint64_t home)
+{
+	const struct policy *rules = map_policy_find(check->map, home);
+
+	return check_lacks_shards(check, home) || (rules != NULL && policy_is_unfilled(check->map, rules->name));
 }
 
 static bool fetch_map(struct check *check)

@@ -209,13 +209,13 @@ static bool gather(struct merge *merge, const struct listed_row *listed, size_t 
 		if (row->type == SUBJECT_ROW_ENTRY) {
 			rows->entry_version = row->version;
 			rows->entry = row->entry;
-			read = read && !check_lacks_shards(merge->check, row->entry.home);
+			read = read && !check_lacks_subjects(merge->check, row->entry.home);
 		} else if (row->type == SUBJECT_ROW_MARKER) {
 			home->marker_version = row->version;
 			home->marker = row->marker;
 			home->excluded = row->erased;
 			read = read && (row->marker.state == SUBJECT_OPEN ||
-					       !check_lacks_shards(merge->check, row->marker.peer));
+					       !check_lacks_subjects(merge->check, row->marker.peer));
 		} else {
 			home->job_version = row->version;
 		}

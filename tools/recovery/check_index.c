@@ -103,7 +103,7 @@ static bool is_alias_settled(const struct index_check *index)
 {
 	for (const struct listed_alias *at = index->first; at < index->end; at++)
 		if ((at->row.claimed == 0 && at->row.entry.size == 0) || at->row.version >= index->oldest_txn ||
-			check_lacks_shards(index->check, at->row.home) ||
+			check_lacks_subjects(index->check, at->row.home) ||
 			bsearch(&at->row.subject, index->faulty, index->faulty_count, sizeof(uint64_t),
 				compare_numbers))
 			return false;

@@ -45,6 +45,8 @@ bool check_open_shards(struct check *check);
 struct checked_shard *check_shard_of(const struct check *check, const struct map_shard *shard);
 /* Its subjects are lost, but their names and aliases stay taken, so their rows in the directory are not faults. */
 bool check_lacks_shards(const struct check *check, uint64_t policy);
+/* The same, or the home is unfilled, so that its subjects may be only in its backups. */
+bool check_lacks_subjects(const struct check *check, uint64_t home);
 /* Fills in the request's addresses. The answer's items last until the next call. If the shard does not answer, it is
  * marked as not read, and the result is false. */
 bool check_call(

@@ -168,6 +168,29 @@ static bool waits_for_nodes(const struct restore_plan *plan, const struct map_bi
 	return false;
 }
 
+/* Whether this is the first restore of `cluster restore`, and all policies of the backup can be created. It then also
+ * creates those that it leaves unfilled, and their bindings, so that no other binding can take over their keys. */
+static bool creates_unfilled_rules(const struct restore_plan *plan)
+{
+	const struct cluster_map *map = plan->session.map, *rules = plan->rules;
+	const struct cluster_map *newest = plan->settings->map != NULL ? plan->settings->map : rules;
+	const struct invocation *invocation = plan->session.invocation;
+
+	if (!invocation->in_cluster_restore || !map_feature(map, FEATURE_UNFILLED) || map->policy_count > 0)
+		return false;
+	for (const struct policy *at = rules->policies; at < rules->policies + rules->policy_count; at++) {
+		const struct policy policy = restore_policy_for(map, at);
+
+		if (map_policy_by_name(newest, at->name) == NULL || policy_lacks_owner(newest, at) ||
+			policy_is_closed(newest, at)) /* The inventory may not list it as unrestored. */
+			return false;
+		if (policy_lacks_owner(map, &policy) || policy_is_closed(map, &policy) ||
+			(!invocation->awaits_nodes && !meta_policy_placeable(map, &policy, &(struct meta_result){ 0 })))
+			return false;
+	}
+	return true;
+}
+
 static struct missing *find_missing(const struct restore_plan *plan, const struct restore_reports *checks)
 {
 	const struct cluster_map *rules = plan->rules;
@@ -186,13 +209,14 @@ static struct missing *find_missing(const struct restore_plan *plan, const struc
 			need_policy(plan, change, rules->policies[i].id);
 	}
 	const struct binding_question question = question_of(plan);
+	const bool creates_all = creates_unfilled_rules(plan);
 
 	for (uint32_t i = 0; i < rules->binding_count; i++) {
 		const enum binding_fate fate = binding_fate_of(&question, &rules->bindings[i]);
 
 		if (fate == BINDING_FOR_KEYS || fate == BINDING_AS_GUARD ||
 			(binding_is_unclaimed(&question, &rules->bindings[i]) &&
-				waits_for_nodes(plan, &rules->bindings[i])))
+				(creates_all || waits_for_nodes(plan, &rules->bindings[i]))))
 			need_binding(plan, &rules->bindings[i], checks, missing);
 		missing->guards += fate == BINDING_AS_GUARD;
 	}

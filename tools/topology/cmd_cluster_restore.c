@@ -222,7 +222,7 @@ static int form_cluster(struct recovery *recovery, struct cluster_file *file)
 	up->installing = false; /* From here on, it does what it can. */
 	if (up->deployment->file.signed_rules != SIGNED_RULES_UNSET)
 		up->session.on_proposal = up_collect_approvals;
-	return up_declare_restore(up);
+	return up_mark_unfilled(up);
 }
 
 /* --- targets ------------------------------------------------------------------------------------------------ */

@@ -7,6 +7,7 @@
 #include "policy/map/inventory.h"
 #include "policy/map/restore_table.h"
 #include "policy/map/subject_binding.h"
+#include "policy/map/unfilled.h"
 #include "policy/restore/unread.h"
 #include "tools/cli/advice.h"
 #include "tools/cli/output.h"
@@ -124,6 +125,10 @@ static void add_outcome(json_t *item, const struct restore_progress *progress)
 
 static void compare_policy(struct report *report, const char *name, const struct policy *then)
 {
+	if (policy_is_given_up(report->map, name)) {
+		add(report, "policy", name, CHANGED, "it was given up, so its keys are not restored");
+		return;
+	}
 	const struct policy *now = map_policy_by_name(report->map, name);
 	const bool lacks = lacks_policy(report, name);
 	const bool same = now != NULL && then != NULL && policy_equal(now, then);
@@ -149,7 +154,7 @@ static void compare_policies(struct report *report)
 	for (uint32_t i = 0; report->then != NULL && i < report->then->policy_count; i++)
 		compare_policy(report, report->then->policies[i].name, &report->then->policies[i]);
 	for (uint32_t i = 0; i < lacking->policy_count; i++)
-		if (lacking->policies[i].unrestored)
+		if (lacking->policies[i].unrestored || lacking->policies[i].given_up)
 			compare_policy(report, lacking->policies[i].name, NULL);
 }
 
@@ -231,6 +236,25 @@ static void compare_feeds(struct report *report)
 	}
 }
 
+static void announce_success(const struct report *report)
+{
+	const struct inventory *inventory = report->map->inventory;
+	const struct up *up = &report->recovery->up;
+	char exceptions[MESSAGE_SIZE];
+	struct text text;
+
+	text_init(&text, exceptions, sizeof(exceptions));
+	for (uint32_t i = 0; i < inventory->policy_count; i++) {
+		if (!inventory->policies[i].given_up)
+			continue;
+		text_add(&text, text.size > 0 ? ", policy " : ", except for what was given up: policy ");
+		text_add(&text, inventory->policies[i].name);
+	}
+	deployment_progress(up->deployment, "The %s is restored%s. Set DOMCTL_ENDPOINT to %s and DOMCTL_CERTS to %s.",
+		up->drill ? "drill's cluster" : "cluster", exceptions, shell_word(up->admin.endpoint).text,
+		shell_word(up->admin.certs).text);
+}
+
 static int judge(const struct report *report)
 {
 	const struct recovery *recovery = report->recovery;
@@ -265,9 +289,7 @@ static int judge(const struct report *report)
 	if (up->unsettled[0] != '\0')
 		return fail(&up->admin, "DOM-B028", "the data is restored, but the cluster is not healthy",
 			"see `domctl doctor`, then run this command again", "%s", up->unsettled);
-	deployment_progress(up->deployment, "The %s. Set DOMCTL_ENDPOINT to %s and DOMCTL_CERTS to %s.",
-		up->drill ? "drill's cluster is restored" : "cluster is restored", shell_word(up->admin.endpoint).text,
-		shell_word(up->admin.certs).text);
+	announce_success(report);
 	return EXIT_OK;
 }
 

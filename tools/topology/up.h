@@ -64,6 +64,7 @@ int up_allow_init(struct up *up);   /* Has the session's node accept `cluster in
 int up_invite_nodes(struct up *up); /* Has each node that answers and is no member join through the endpoint. */
 int up_sign_for_joining_nodes(struct up *up); /* For a restore whose file has min_rules_sequence. */
 int up_declare_restore(struct up *up);	      /* Records in the map that the cluster is for a restore or a drill. */
+int up_mark_unfilled(struct up *up);	 /* The same for `cluster restore`: what it has yet to fill stops serving. */
 int up_check_predecessor(struct up *up); /* Fails while the cluster awaits a restore, unless told to start afresh. */
 
 /* Asks every node for its status. */

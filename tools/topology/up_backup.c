@@ -7,6 +7,7 @@
 #include "policy/backup/secrets.h"
 #include "policy/backup/summary.h"
 #include "policy/backup/users.h"
+#include "policy/map/unfilled.h"
 #include "tools/backup/control.h"
 #include "tools/backup/target_keys.h"
 #include "tools/cli/backup_warnings.h"
@@ -180,7 +181,7 @@ static struct bytes policies_without_backup(const struct up *up, const struct ba
 		if (choice == SERVING_POLICIES && statuses_leaderless(&up->statuses, map, policy->id, &shards) > 0)
 			continue;
 		if ((stream == NULL || stream->last == 0) && backup_target_takes(map, policy, target) &&
-			!is_directory(map, policy))
+			!is_directory(map, policy) && !policy_is_unfilled(map, policy->name))
 			pack_u64(&packer, policy->id);
 	}
 	return pack_result(&packer);

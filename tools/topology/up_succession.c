@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "policy/map/inventory.h"
 #include "policy/map/restore_table.h"
 #include "tools/admin/signatures.h"
 #include "tools/backup/control.h"
@@ -80,6 +81,29 @@ int up_sign_for_joining_nodes(struct up *up)
 		return code;
 	deployment_progress(up->deployment, "signing the rules, as min_rules_sequence requires");
 	return rules_sign_new_cluster(&up->session, sequence);
+}
+
+/* Whether a policy that `cluster restore` has yet to fill could serve. */
+static bool has_unmarked_policy(const struct cluster_map *map)
+{
+	for (uint32_t i = 0; i < map->inventory->policy_count; i++)
+		if (map->inventory->policies[i].unrestored && !map->inventory->policies[i].unfilled)
+			return true;
+	return map->lineage.count == 0 && !map->restores->all_unfilled;
+}
+
+int up_mark_unfilled(struct up *up)
+{
+	struct backup_change change = { .action = BACKUP_EXPECT_RESTORE, .expect_restore.marks_unfilled = true };
+	struct change_answer answer;
+
+	if (!map_feature(up->session.map, FEATURE_UNFILLED) || !has_unmarked_policy(up->session.map))
+		return up_declare_restore(up);
+	if (up->drill)
+		change = (struct backup_change){ .action = BACKUP_BEGIN_DRILL, .begin_drill.marks_unfilled = true };
+	const int code = backup_submit(&up->session, &change, "cannot record what the cluster is for", &answer);
+
+	return code == EXIT_OK ? session_refresh_upto(&up->session, answer.epoch) : code;
 }
 
 int up_declare_restore(struct up *up)

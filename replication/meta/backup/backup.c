@@ -5,6 +5,7 @@
 
 #include "policy/backup/need.h"
 #include "policy/map/restore_table.h"
+#include "policy/map/unfilled.h"
 #include "replication/meta/backup/inventory.h"
 #include "replication/meta/backup/removed.h"
 #include "replication/meta/meta_internal.h"
@@ -159,7 +160,8 @@ static bool start_scheduled(struct cluster_map *map, const struct change *change
 	if (change->dry_run)
 		return true;
 	map->backup.targets[target - map->backup.targets].scheduled_us = change->now_us;
-	start_automatic(map, target, BACKUP_BY_SCHEDULE, change->now_us, result);
+	if (!meta_backup_takes_only_unfilled(map, target)) /* Filling a policy makes the schedule due again. */
+		start_automatic(map, target, BACKUP_BY_SCHEDULE, change->now_us, result);
 	return true;
 }
 
@@ -422,7 +424,7 @@ static bool apply_backup(
 	case BACKUP_EXPECT_RESTORE:
 	case BACKUP_BEGIN_DRILL:
 	case BACKUP_START_AFRESH:
-		return meta_backup_choose_succession(map, backup.action, change->dry_run, result);
+		return meta_backup_choose_succession(map, &backup, change->dry_run, result);
 	case BACKUP_START_SCHEDULED:
 		return start_scheduled(map, change, &backup.start_scheduled, result);
 	case BACKUP_START_REPAIR:
@@ -538,6 +540,24 @@ static void follow_rules(struct cluster_map *map, const struct change *change)
 		meta_backup_renew_rules(map, change->now_us);
 }
 
+/* UF2, for a policy that served before `cluster restore` ran. */
+static void stop_unfilled_streams(struct cluster_map *map, uint64_t now_us)
+{
+	struct backup_state *state = &map->backup;
+
+	if (!map_has_unfilled_policy(map))
+		return;
+	for (struct backup_stream *at = state->streams; at < state->streams + state->stream_count; at++) {
+		const char *name = map_policy_find(map, at->policy)->name;
+
+		if (at->id == 0 || !policy_is_unfilled(map, name))
+			continue;
+		if (at->role != BACKUP_ROLE_NONE)
+			finish(state, BACKUP_FAILED, TEXTS("policy ", name, " is not restored yet"), now_us);
+		meta_backup_stop_stream(at);
+	}
+}
+
 static void before_change(const struct cluster_map *map, const struct change *change, struct meta_memo *memo)
 {
 	struct backup_ownership ownership;
@@ -554,6 +574,7 @@ static void after_change(struct cluster_map *map, const struct change *change, c
 	memcpy(&ownership, memo, sizeof(ownership));
 	meta_backup_history_after(map, &ownership);
 	follow_rules(map, change);
+	stop_unfilled_streams(map, change->now_us);
 	meta_inventory_settle(map, change);
 }
 
@@ -580,6 +601,8 @@ static void assert_invariants(const struct cluster_map *map)
 		assert(!backup_target_find(state, stream->target)->read_only);
 		assert(backup_stream_find(state, stream->policy, stream->target) == stream);
 		assert(stream->id == 0 || backup_target_complies(map, stream->policy, stream->target));
+		assert(stream->id == 0 ||
+			!policy_is_unfilled(map, map_policy_find(map, stream->policy)->name)); /* UF2 */
 		assert(stream->role == BACKUP_ROLE_NONE || stream->id != 0);
 		assert(stream->role != BACKUP_ROLE_INCREMENTAL || stream->base != 0);
 		assert(stream->role != BACKUP_ROLE_INCREMENTAL || !stream->gap);

@@ -55,9 +55,11 @@ void meta_backup_history_after(struct cluster_map *map, const struct backup_owne
 
 /* backup/succession.c */
 bool meta_backup_choose_succession(
-	struct cluster_map *map, enum backup_action action, bool dry_run, struct meta_result *result);
+	struct cluster_map *map, const struct backup_change *request, bool dry_run, struct meta_result *result);
 
 /* backup/plan.c */
+/* Whether the target takes some policies, and all of them are unfilled. */
+bool meta_backup_takes_only_unfilled(const struct cluster_map *map, const struct backup_target *target);
 struct backup_plan {
 	uint64_t targets[MAP_POLICIES_MAX]; /* By position of the policy; 0: it joins no backup now. */
 };

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "policy/backup/need.h"
+#include "policy/map/restore_table.h"
 #include "replication/meta/meta_internal.h"
 #include "replication/meta/restore/restore.h"
 
@@ -192,6 +193,7 @@ static void adopt_policy(
 	policy->awaited &= policy->unrestored;
 	policy->is_home |= entry->policy.is_home;
 	policy->unrestored = true;
+	policy->given_up = false;
 	memcpy(policy->cluster, entry->policy.cluster, sizeof(policy->cluster));
 }
 
@@ -233,12 +235,23 @@ static void adopt_lists(struct cluster_map *map, const struct inheritance *inher
 			&map->lineage, inheritance->lineage.at[i].cluster, inheritance->lineage.at[i].inventoried);
 }
 
+void meta_inventory_await_all(struct cluster_map *map)
+{
+	for (uint32_t i = 0; i < map->inventory->policy_count; i++) {
+		struct inherited_policy *policy = &map->inventory->policies[i];
+
+		policy->awaited = policy->unrestored;
+		policy->unfilled = policy->unrestored && map_feature(map, FEATURE_UNFILLED);
+	}
+}
+
 void meta_inventory_adopt(struct cluster_map *map, const struct inheritance *inheritance, bool was_ancestor)
 {
 	adopt_lists(map, inheritance, was_ancestor);
 	/* A restore of some part may have come first, and taken the lists. */
-	for (uint32_t i = 0; inheritance->awaited && i < map->inventory->policy_count; i++)
-		map->inventory->policies[i].awaited = map->inventory->policies[i].unrestored;
+	if (inheritance->awaited || map->restores->all_unfilled)
+		meta_inventory_await_all(map);
+	map->restores->all_unfilled &= map->lineage.count == 0;
 }
 
 /* --- shrinking ---------------------------------------------------------------------------------------------- */
@@ -264,6 +277,31 @@ void meta_inventory_target_attached(struct cluster_map *map, const struct backup
 			meta_inventory_remove_target(map, &map->inventory->targets[i]);
 }
 
+/* A schedule that an earlier stage has started would leave the policy without a backup for up to its whole period. */
+static void make_schedules_due(struct cluster_map *map, const char *name)
+{
+	const struct policy *policy = map_policy_by_name(map, name);
+
+	for (uint32_t i = 0; policy != NULL && i < map->backup.target_count; i++) {
+		struct backup_target *target = &map->backup.targets[i];
+
+		if (target->schedule.every_s != 0 && backup_target_takes(map, policy, target))
+			target->scheduled_us = 0;
+	}
+}
+
+/* UF4: nothing else clears `unfilled`. */
+void meta_inventory_release_policy(struct cluster_map *map, const char *name, bool is_restored)
+{
+	struct inherited_policy *policy = find_policy(map, name);
+
+	assert(policy != NULL && (policy->unrestored || is_restored));
+	if (policy->unrestored && (is_restored || policy->unfilled))
+		make_schedules_due(map, name);
+	policy->unrestored = policy->begun = policy->unfilled = false;
+	policy->given_up = !is_restored && map_feature(map, FEATURE_UNFILLED);
+}
+
 bool meta_inventory_give_up_policy(
 	struct cluster_map *map, const struct backup_give_up_policy *request, bool dry_run, struct meta_result *result)
 {
@@ -274,10 +312,8 @@ bool meta_inventory_give_up_policy(
 			TEXTS("`domctl status` lists those that are"));
 	if (!meta_restore_check_unused(map, NULL, name, result))
 		return false;
-	struct inherited_policy *policy = find_policy(map, name);
-
 	if (!dry_run)
-		policy->unrestored = policy->begun = false;
+		meta_inventory_release_policy(map, name, false);
 	return true;
 }
 
@@ -322,7 +358,7 @@ void meta_inventory_settle(struct cluster_map *map, const struct change *change)
 
 	for (uint32_t i = 0; i < inventory->policy_count; i++) {
 		restoring |= inventory->policies[i].unrestored;
-		if (inventory->policies[i].unrestored || inventory->target_count > 0)
+		if (inventory->policies[i].unrestored || inventory->policies[i].given_up || inventory->target_count > 0)
 			inventory->policies[kept++] = inventory->policies[i];
 	}
 	inventory->policy_count = kept;
@@ -347,9 +383,15 @@ void meta_inventory_assert_invariants(const struct cluster_map *map)
 	for (uint32_t i = 0; i < inventory->target_count; i++)
 		assert(inventory_target_like(map, &inventory->targets[i]) == &inventory->targets[i]);
 	for (uint32_t i = 0; i < inventory->policy_count; i++) {
-		assert(inventory->policies[i].holders >> inventory->target_count == 0);
-		assert(inventory->policies[i].unrestored || inventory->target_count > 0);
+		const struct inherited_policy *policy = &inventory->policies[i];
+
+		assert(policy->holders >> inventory->target_count == 0);
+		assert(policy->unrestored || policy->given_up || inventory->target_count > 0);
+		assert(!policy->unfilled || (policy->unrestored && policy->awaited));
+		assert(!policy->given_up || !policy->unrestored);
+		assert(map_feature(map, FEATURE_UNFILLED) || !(policy->unfilled || policy->given_up));
 	}
+	assert(!map->restores->all_unfilled || (map->restores->awaits_restore && map_feature(map, FEATURE_UNFILLED)));
 	for (uint32_t i = 0; i < inventory->feed_count; i++)
 		assert(map_feed_by_name(map, inventory->feeds[i].definition.name) == NULL);
 }

@@ -5,6 +5,7 @@
 #include "policy/clock_doubt.h"
 #include "policy/map/reach.h"
 #include "policy/map/subject_binding.h"
+#include "policy/map/unfilled.h"
 #include "replication/meta/backup/backup.h"
 #include "replication/meta/meta_abandon.h"
 #include "replication/meta/meta_internal.h"
@@ -22,6 +23,8 @@ static enum need need_of(const struct cluster_map *map, const struct backup_run 
 			return ENROLLED;
 		broken |= streams[i].target == run->target && streams[i].id != 0 && streams[i].gap;
 	}
+	if (policy_is_unfilled(map, policy->name)) /* UF2 */
+		return NOT_NEEDED;
 	if (run->trigger == BACKUP_BY_GAP)
 		return broken ? REQUESTED : NOT_NEEDED;
 	if (run->trigger == BACKUP_BY_SCHEDULE)
@@ -54,7 +57,8 @@ static void add_directories(const struct cluster_map *map, uint8_t needs[])
 
 				assert(home >= 0);
 				assert(directory >= 0);
-				if (needs[home] != NOT_NEEDED && needs[directory] == NOT_NEEDED) {
+				if (needs[home] != NOT_NEEDED && needs[directory] == NOT_NEEDED &&
+					!policy_is_unfilled(map, map->policies[directory].name)) {
 					needs[directory] = AS_DIRECTORY;
 					added = true;
 				}
@@ -189,6 +193,11 @@ bool meta_backup_plan(const struct cluster_map *map, const struct backup_run *ru
 				TEXTS("select other policies"));
 		if (policy_is_unplaced(map, id))
 			return meta_refuse_shardless(map, result, &map->policies[position], 0);
+		if (policy_is_unfilled(map, map->policies[position].name))
+			return meta_refuse(result, STATUS_CONFLICT, 0,
+				TEXTS("policy ", map->policies[position].name,
+					" is not restored yet, so its backup would lack keys"),
+				TEXTS(unfilled_fix(map)));
 		needs[position] = REQUESTED;
 	}
 	add_directories(map, needs);
@@ -206,8 +215,25 @@ bool meta_backup_plan(const struct cluster_map *map, const struct backup_run *ru
 		if (needs[i] == AS_DIRECTORY)
 			plan->targets[i] = directory_target(map, run, plan, &map->policies[i]);
 	}
+	if (!any && map_has_unfilled_policy(map))
+		return meta_refuse(result, STATUS_CONFLICT, 0, TEXTS("there is no restored policy to back up"),
+			TEXTS(unfilled_fix(map)));
 	return any || meta_refuse(result, STATUS_CONFLICT, 0, TEXTS("there is no policy to back up"),
 			      TEXTS("apply a policy that allows the target's place"));
+}
+
+bool meta_backup_takes_only_unfilled(const struct cluster_map *map, const struct backup_target *target)
+{
+	bool takes_any = false;
+
+	for (const struct policy *at = map->policies; at < map->policies + map->policy_count; at++) {
+		if (!backup_target_takes(map, at, target))
+			continue;
+		if (!policy_is_unfilled(map, at->name))
+			return false;
+		takes_any = true;
+	}
+	return takes_any;
 }
 
 static struct backup_stream *find_or_add_stream(struct backup_state *state, uint64_t policy, uint64_t target)

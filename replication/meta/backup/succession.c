@@ -1,6 +1,7 @@
 /* Whether this cluster is a drill, and whether it waits for the restore of a predecessor. See backup/backup.h. */
 #include "policy/map/restore_table.h"
 #include "replication/meta/backup/backup.h"
+#include "replication/meta/backup/inventory.h"
 #include "replication/meta/meta_internal.h"
 
 static bool check_may_be_drill(const struct cluster_map *map, struct meta_result *result)
@@ -16,8 +17,9 @@ static bool check_may_be_drill(const struct cluster_map *map, struct meta_result
 }
 
 bool meta_backup_choose_succession(
-	struct cluster_map *map, enum backup_action action, bool dry_run, struct meta_result *result)
+	struct cluster_map *map, const struct backup_change *request, bool dry_run, struct meta_result *result)
 {
+	const enum backup_action action = request->action;
 	const bool is_new = map->lineage.count == 0 && map->backup.stream_count == 0;
 	struct restore_table *table = map->restores;
 
@@ -27,10 +29,17 @@ bool meta_backup_choose_succession(
 	if (dry_run)
 		return true;
 	if (action == BACKUP_START_AFRESH) {
-		table->awaits_restore = false;
+		table->awaits_restore = table->all_unfilled = false;
 		return true;
 	}
 	table->is_drill = action == BACKUP_BEGIN_DRILL;
 	table->awaits_restore |= is_new;
+	const struct backup_expect_restore *expected =
+		action == BACKUP_BEGIN_DRILL ? &request->begin_drill : &request->expect_restore;
+
+	if (expected->marks_unfilled && map_feature(map, FEATURE_UNFILLED)) {
+		table->all_unfilled = is_new;
+		meta_inventory_await_all(map);
+	}
 	return true;
 }

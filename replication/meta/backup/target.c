@@ -264,7 +264,7 @@ bool meta_backup_remove_target(struct cluster_map *map, const char *name, bool d
 	memmove(target, target + 1, (state->target_count - position) * sizeof(*target));
 	if (state->target_count == 0) {
 		state->rules_digest = state->rules_epoch = state->rules_us = 0;
-		map->restores->awaits_restore = false;
+		map->restores->awaits_restore = map->restores->all_unfilled;
 	}
 	return true;
 }

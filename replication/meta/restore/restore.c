@@ -6,6 +6,7 @@
 
 #include "policy/map/inventory.h"
 #include "policy/restore/change.h"
+#include "replication/meta/backup/inventory.h"
 #include "replication/meta/restore/drill.h"
 #include "replication/meta/restore/held.h"
 #include "replication/meta/restore/rules_check.h"
@@ -125,19 +126,6 @@ static bool has_keys_of(const struct lineage *lineage, const uint8_t *source, co
 	return used != NULL && (wanted == NULL || used <= wanted);
 }
 
-/* A schedule that an earlier stage has started would leave the policy without a backup for up to its whole period. */
-static void make_schedules_due(struct cluster_map *map, const char *name)
-{
-	const struct policy *policy = map_policy_by_name(map, name);
-
-	for (uint32_t i = 0; policy != NULL && i < map->backup.target_count; i++) {
-		struct backup_target *target = &map->backup.targets[i];
-
-		if (target->schedule.every_s != 0 && backup_target_takes(map, policy, target))
-			target->scheduled_us = 0;
-	}
-}
-
 /* Call it when a part begins to write, and when it ends. */
 static void note_in_inventory(
 	struct cluster_map *map, const struct restore_record *record, const struct restore_task *part)
@@ -149,11 +137,8 @@ static void note_in_inventory(
 		return;
 	struct inherited_policy *policy = &map->inventory->policies[found - map->inventory->policies];
 
-	if (policy->unrestored && part->progress.state == RESTORE_COMPLETE &&
-		part->progress.counts[RESTORE_REFUSED] == 0) {
-		policy->unrestored = false;
-		make_schedules_due(map, policy->name);
-	}
+	if (part->progress.state == RESTORE_COMPLETE && part->progress.counts[RESTORE_REFUSED] == 0)
+		meta_inventory_release_policy(map, policy->name, true);
 	policy->begun = policy->unrestored;
 }
 
@@ -176,6 +161,7 @@ void meta_restore_observe(struct cluster_map *map, const struct change *change)
 		settle_record(table, &table->records[i], change->now_us);
 		table->awaits_restore &= table->records[i].request.mode != RESTORE_WRITE;
 	}
+	table->all_unfilled &= table->awaits_restore; /* A level 3 domctl restores without an inventory. */
 	for (uint32_t i = table->claim_count; i-- > 0;)
 		if (restore_node_refusal(map, table->claims[i].node, "") != NULL)
 			remove_claim(table, i);

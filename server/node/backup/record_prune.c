@@ -103,7 +103,7 @@ static bool lacks_backups(const struct cluster_map *map)
 	for (uint32_t i = 0; i < map->backup.target_count; i++)
 		if (map->backup.targets[i].lost_after_epoch != 0) /* It may turn out to need any record. */
 			return true;
-	return map->inventory->target_count > 0 || map->inventory->policy_count > 0 ||
+	return map->inventory->target_count > 0 || inventory_has_unrestored_policy(map) ||
 	       removed_targets_need_records(&map->inventory->removed);
 }
 

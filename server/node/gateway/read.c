@@ -19,6 +19,7 @@
 #include "server/node/gateway/gateway.h"
 #include "server/node/node_internal.h"
 #include "server/node/node_job.h"
+#include "server/node/restore/unfilled.h"
 #include "wire/txn.h"
 
 enum {
@@ -107,6 +108,7 @@ bool gateway_lease_stood(struct node *node, struct hosted *hosted, struct pendin
 static void answer_get(struct node *node, const struct hosted *hosted, struct pending *pending, enum status status,
 	const struct buffer *row, uint64_t index)
 {
+	char doubt[UNFILLED_TEXT_MAX];
 	struct message reply;
 	struct stored_value stored;
 
@@ -122,6 +124,9 @@ static void answer_get(struct node *node, const struct hosted *hosted, struct pe
 	reply.reply.more = pending->yields && status == STATUS_OK;
 	if (status != STATUS_OK && status != STATUS_NOT_FOUND)
 		reply.reply.detail = bytes_text("the replica could not read its disk");
+	if (status == STATUS_NOT_FOUND)
+		reply.reply.detail = unfilled_explain_miss(
+			node_map_in_force(node), hosted->policy, buffer_bytes(pending->key), doubt);
 	pending->read.handler->reply(node, pending, &reply, &stored);
 }
 

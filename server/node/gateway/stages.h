@@ -46,6 +46,7 @@ struct served_read;
 	CHECK(subject_check_job)         /* subject/ */ \
 	CHECK(access_check_request)      /* access/ */ \
 	CHECK(subject_check_awaited)     /* subject/ */ \
+	CHECK(restore_check_filled)      /* restore/ */ \
 	CHECK(gateway_check_replica) \
 	CHECK(subject_choose_path)       /* subject/ */
 
@@ -109,6 +110,7 @@ struct served_read;
 	STEP(gateway_route_key_read) \
 	STEP(subject_route_key_read)     /* subject/ */ \
 	STEP(gateway_check_key_place) \
+	STEP(restore_check_key_read)     /* restore/ */ \
 	STEP(access_log_check_key_read)  /* access_log/ */ \
 	STEP(gateway_read_key_row) \
 	STEP(access_log_record_key_read) /* access_log/ */

@@ -376,12 +376,18 @@ static void test_map_with_inventory(void **state)
 	map->feeds[0].lost = true;
 	FILL(map->lineage.at, map->lineage.count, { "a", "first", 11, 12, 13 });
 	FILL(inventory->targets, inventory->target_count, { "u", "file:///u", { "us" }, "print", "identity" });
-	FILL(inventory->policies, inventory->policy_count, { "p", 1, true, true, false, true, "a" });
+	FILL(inventory->policies, inventory->policy_count, { "p", 1, true, true, false, true, "a", false, false });
 	FILL(inventory->feeds, inventory->feed_count, { { FEED }, "p" });
 	FILL(inventory->removed.at, inventory->removed.count,
 		{ "r", "print", "identity", "history", 15, 16, 19, true });
 	inventory->removed.lost_us = 17;
 	golden_check("map-with-inventory", &map_block_format, &block, false);
+	map->feature_level = FEATURE_UNFILLED;
+	FILL(inventory->policies, inventory->policy_count,
+		{ .name = "p", .unrestored = true, .awaited = true, .unfilled = true },
+		{ .name = "q", .given_up = true });
+	map->restores->awaits_restore = map->restores->all_unfilled = true;
+	golden_check("map-with-unfilled-policy", &map_block_format, &block, false);
 }
 
 static void test_map_with_forgotten_rebinds(void **state)
@@ -630,6 +636,8 @@ static void test_backup_actions(void **state)
 	GOLDEN("action-note-identity", backup_change, .action = BACKUP_NOTE_IDENTITY,
 		.note_identity = { .target = 11, .revision = 12, .identity = "identity" });
 	GOLDEN("action-expect-restore", backup_change, .action = BACKUP_EXPECT_RESTORE);
+	GOLDEN("action-mark-unfilled", backup_change, .action = BACKUP_EXPECT_RESTORE,
+		.expect_restore.marks_unfilled = true);
 	GOLDEN("action-begin-drill", backup_change, .action = BACKUP_BEGIN_DRILL);
 	GOLDEN("action-start-afresh", backup_change, .action = BACKUP_START_AFRESH);
 	GOLDEN("action-note-search", backup_change, .action = BACKUP_NOTE_SEARCH,

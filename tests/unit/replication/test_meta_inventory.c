@@ -11,6 +11,7 @@
 #include "policy/backup/settings_record.h"
 #include "policy/map/delta.h"
 #include "policy/map/reach.h"
+#include "policy/map/unfilled.h"
 #include "replication/meta/backup/backup.h"
 #include "replication/meta/restore/restore.h"
 #include "tests/unit/replication/backup_cluster.h"
@@ -1006,6 +1007,179 @@ static void test_clients_get_no_held_records(void **state)
 	free(copy);
 }
 
+/* --- unfilled policies --- */
+
+static void begin_cluster_restore(void)
+{
+	accept(map, (struct backup_change){ .action = BACKUP_EXPECT_RESTORE, .expect_restore.marks_unfilled = true });
+}
+
+/* Leaves eu filled, and us created but unfilled. */
+static void restore_first_stage(void)
+{
+	map->feature_level = FEATURE_UNFILLED;
+	begin_cluster_restore();
+	adopt(map, lost);
+	create_policy(map, "us");
+	restore("eu", lost);
+	map = reopened(map);
+	assert_false(policy_is_unfilled(map, "eu"));
+	assert_true(policy_is_unfilled(map, "us"));
+}
+
+static struct meta_result back_up(const char *policy)
+{
+	const uint64_t id = htole64(map_policy_by_name(map, policy)->id);
+
+	return submit(
+		map, (struct backup_change){ .action = BACKUP_CREATE, .create.policies = bytes_of(&id, sizeof(id)) });
+}
+
+static void test_every_policy_is_unfilled_until_a_backup_is_read(void **state)
+{
+	(void)state;
+	map->feature_level = FEATURE_UNFILLED;
+	begin_cluster_restore();
+	create_policy(map, "eu");
+	accept(map, naming(BACKUP_REMOVE_TARGET, "eu"));
+	accept(map, adding_store("eu", "eu/de", EU_STORE));
+	map = reopened(map);
+	assert_true(policy_is_unfilled(map, "eu") && policy_is_unfilled(map, "own"));
+	assert_refused(submit(map, naming(BACKUP_CREATE, "")), STATUS_CONFLICT, "no restored policy");
+	adopt(map, lost);
+	assert_true(policy_is_unfilled(map, "eu") && policy_is_unfilled(map, "us"));
+	assert_false(policy_is_unfilled(map, "own"));
+}
+
+static void test_a_fresh_start_leaves_nothing_unfilled(void **state)
+{
+	(void)state;
+	map->feature_level = FEATURE_UNFILLED;
+	begin_cluster_restore();
+	assert_true(map_has_unfilled_policy(map));
+	accept(map, (struct backup_change){ .action = BACKUP_START_AFRESH });
+	assert_false(map_has_unfilled_policy(map));
+}
+
+static void test_only_cluster_restore_at_level_5_stops_a_policy(void **state)
+{
+	(void)state;
+	begin_cluster_restore();
+	adopt(map, lost);
+	create_policy(map, "eu");
+	map->feature_level = FEATURE_UNFILLED;
+	adopt(map, lost);
+	assert_false(map_has_unfilled_policy(map));
+	assert_int_equal(back_up("eu").status, STATUS_OK);
+	begin_cluster_restore();
+	assert_true(policy_is_unfilled(map, "eu"));
+	assert_int_equal(last_result(map)->outcome, BACKUP_FAILED);
+	assert_int_equal(stream_of(map, "eu", "eu")->id, 0);
+}
+
+static void test_only_a_whole_restore_fills_a_policy(void **state)
+{
+	(void)state;
+	restore_first_stage();
+	restore_step(begin_restore("us", lost, RESTORE_PREFIX));
+	struct restore_change report = begin_restore("us", lost, RESTORE_ALL);
+
+	assert_true(policy_is_unfilled(map, "us"));
+	report.task.progress.counts[RESTORE_REFUSED] = 1;
+	restore_step(report);
+	assert_true(policy_is_unfilled(map, "us"));
+	restore("us", lost);
+	assert_false(map_has_unfilled_policy(map) || policy_is_given_up(map, "us"));
+}
+
+static void test_an_unfilled_policy_is_not_backed_up(void **state)
+{
+	struct backup_change schedule = naming(BACKUP_SET_SCHEDULE, "us"), due = { .action = BACKUP_START_SCHEDULED };
+
+	(void)state;
+	restore_first_stage();
+	accept(map, adding_store("us", "us/us-east-1", US_STORE));
+	assert_refused(back_up("us"), STATUS_CONFLICT, "policy us is not restored yet");
+	schedule.set_schedule.schedule = (struct backup_schedule){ .every_s = 3600, .keep_s = 7200 };
+	accept(map, schedule);
+	due.start_scheduled.target = target_id(map, "us");
+	assert_int_equal(submit_at(map, due, NOON).status, STATUS_OK);
+	assert_int_equal(map->backup.run.id + map->backup.result_count, 0);
+	create(map, "");
+	complete(map);
+	assert_null(backup_stream_find(&map->backup, map_policy_by_name(map, "us")->id, target_id(map, "us")));
+	give_up("us");
+	accept(map, due); /* The schedule is due again. */
+	assert_int_equal(stream_of(map, "us", "us")->role, BACKUP_ROLE_FULL);
+}
+
+static void test_no_binding_moves_keys_of_an_unfilled_policy(void **state)
+{
+	struct policy inner = policy_of("inner", "us", 1, SPREAD_ZONE);
+	struct change_binding refused[] = { binding_of("us/", "eu"), binding_of("eu/", "us"),
+		binding_of("us/x/", "inner") };
+	struct change_binding unset = binding_of("us/", ""), other = binding_of("more/", "eu");
+
+	(void)state;
+	restore_first_stage();
+	for (size_t i = 0; i < sizeof(refused) / sizeof(refused[0]); i++)
+		assert_refused(apply_rules(map, &inner, 1, &refused[i], 1), STATUS_CONFLICT, "us is not restored yet");
+	assert_refused(
+		apply(map, &(struct change){ .kind = CHANGE_BINDING_UNSET, .bindings = &unset, .binding_count = 1 }),
+		STATUS_CONFLICT, "us is not restored yet");
+	assert_int_equal(apply_rules(map, NULL, 0, &other, 1).status, STATUS_OK);
+	give_up("us");
+	assert_int_equal(apply_rules(map, &inner, 1, &refused[2], 1).status, STATUS_OK);
+}
+
+static void test_a_policy_stays_unfilled_if_it_is_created_again(void **state)
+{
+	struct change deletion = { .kind = CHANGE_POLICY_DELETE, .deleted_policy = "eu" };
+
+	(void)state;
+	map->feature_level = FEATURE_UNFILLED;
+	begin_cluster_restore();
+	adopt(map, lost);
+	assert_int_equal(try_deleting("eu", "eu").status, STATUS_OK);
+	assert_int_equal(apply(map, &deletion).status, STATUS_OK);
+	create_policy(map, "eu");
+	assert_true(policy_is_unfilled(map, "eu"));
+}
+
+static void test_a_policy_is_given_up_until_it_is_restored(void **state)
+{
+	(void)state;
+	restore_first_stage();
+	give_up("us");
+	accept(map, adding_store("us", "us/us-east-1", US_STORE));
+	begin_cluster_restore();
+	adopt(map, lost);
+	map = reopened(map);
+	assert_false(map_has_unfilled_policy(map));
+	assert_true(policy_is_given_up(map, "us"));
+	restore("us", lost);
+	assert_true(inventory_is_empty(map));
+}
+
+static void test_level_4_sees_an_unfilled_policy_as_unrestored(void **state)
+{
+	static uint8_t bytes[256 << 10];
+	struct cluster_map *older = new_cluster(3);
+	struct packer packer;
+
+	(void)state;
+	restore_first_stage();
+	adopt(older, map);
+	assert_true(inventory_policy_is_unrestored(older, "us") && !map_has_unfilled_policy(older));
+	map->feature_level = FEATURE_INVENTORY; /* As for an old client. */
+	pack_init(&packer, bytes, sizeof(bytes));
+	cluster_map_encode(map, &packer);
+	map->feature_level = FEATURE_UNFILLED;
+	assert_int_equal(cluster_map_decode(pack_result(&packer), older), STATUS_OK);
+	assert_true(inventory_policy_is_unrestored(older, "us") && !map_has_unfilled_policy(older));
+	free(older);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -1058,6 +1232,15 @@ int main(void)
 		TEST(test_no_restore_writes_before_the_records_are_taken),
 		TEST(test_held_records_have_a_limit),
 		TEST(test_clients_get_no_held_records),
+		TEST(test_every_policy_is_unfilled_until_a_backup_is_read),
+		TEST(test_a_fresh_start_leaves_nothing_unfilled),
+		TEST(test_only_cluster_restore_at_level_5_stops_a_policy),
+		TEST(test_only_a_whole_restore_fills_a_policy),
+		TEST(test_an_unfilled_policy_is_not_backed_up),
+		TEST(test_no_binding_moves_keys_of_an_unfilled_policy),
+		TEST(test_a_policy_stays_unfilled_if_it_is_created_again),
+		TEST(test_a_policy_is_given_up_until_it_is_restored),
+		TEST(test_level_4_sees_an_unfilled_policy_as_unrestored),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,0 +1,26 @@
+/* Unfilled policies: those whose keys `cluster restore` has yet to bring back. A key that such a policy lacks may be in
+ * a backup, so its state is unknown. From FEATURE_UNFILLED on:
+ *
+ * UF1: it serves only restores and erasures (server/node/restore/unfilled.c).
+ * UF2: it is not backed up (replication/meta/backup/plan.c).
+ * UF3: no change of bindings takes keys out of it, or puts served keys into it (replication/meta/meta_rules.c).
+ * UF4: it stays unfilled until a restore of all its keys is complete, or the operator gives it up.
+ *
+ * The state belongs to a name in the inventory, and is set before the restore creates the policy. So it also holds for
+ * a policy that another command creates, or deletes and creates again. Pure. */
+#ifndef DOMICILE_POLICY_MAP_UNFILLED_H
+#define DOMICILE_POLICY_MAP_UNFILLED_H
+
+#include "policy/map/map.h"
+
+/* The cluster need not have a policy of that name. False for a policy that is only a directory, since its homes rebuild
+ * that. */
+bool policy_is_unfilled(const struct cluster_map *map, const char *name);
+bool map_has_unfilled_policy(const struct cluster_map *map);
+/* Whether the operator has given up the predecessor's keys of the policy, and no restore has written them since. */
+bool policy_is_given_up(const struct cluster_map *map, const char *name);
+
+/* Advice on how to make the unfilled policies serve. */
+const char *unfilled_fix(const struct cluster_map *map);
+
+#endif

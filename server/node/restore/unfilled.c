@@ -1,0 +1,127 @@
+/* See unfilled.h. */
+#include "server/node/restore/unfilled.h"
+
+#include "base/text.h"
+#include "policy/map/awaited.h"
+#include "policy/map/unfilled.h"
+#include "policy/subject/alias.h"
+#include "server/node/gateway/at_once.h"
+#include "server/node/subject/request.h"
+#include "wire/txn.h"
+
+/* An erasure scans, deletes, removes the chunks of uploads with transactions, and queues a subject's job. It also
+ * waits for the acknowledgements of feeds. */
+static bool belongs_to_erasure(const struct message_request *ask)
+{
+	switch (ask->operation) {
+	case OPERATION_SCAN:
+	case OPERATION_DELETE:
+		return ask->erases;
+	case OPERATION_TXN:
+		return ask->erases && ask->txn_step.size == 0;
+	case OPERATION_SUBJECT_JOB:
+		return ask->version == 0;
+	default:
+		return ask->operation == OPERATION_FEED_ACK || ask->operation == OPERATION_FEED_STATUS;
+	}
+}
+
+/* Directory entries, aliases, markers and jobs. Their absence proves nothing while a home is awaited (awaited.h). */
+static bool locates_subjects(const struct client_request *request)
+{
+	const struct subject_route *route = request_route(request);
+
+	return !request->plain && route->kind != ROUTE_SUBJECT;
+}
+
+/* A transaction that was prepared before the policy became unfilled must still release its locks. */
+static bool is_exempt(const struct message_request *ask)
+{
+	return ask->restore_version != 0 || belongs_to_erasure(ask) ||
+	       (ask->operation == OPERATION_TXN && txn_step_resolves(txn_step_kind(ask->txn_step)));
+}
+
+/* The request's policy, or the destination of a subject's move, if that is unfilled. */
+static const struct policy *unfilled_policy_of(const struct cluster_map *map, const struct client_request *request)
+{
+	const struct message_request *ask = &request->message->ask;
+
+	if (policy_is_unfilled(map, request->policy->name))
+		return request->policy;
+	const struct policy *destination =
+		ask->operation == OPERATION_SUBJECT_JOB ? map_policy_find(map, ask->version) : NULL;
+
+	return destination != NULL && policy_is_unfilled(map, destination->name) ? destination : NULL;
+}
+
+/* Every release knows this status, and takes it to mean that nothing was changed. With `more`, a client stops once each
+ * replica has refused. AWAITED_HOME_TEXT lets the erasures of a level 4 client go on. */
+static void refuse(const struct client_request *request, const struct policy *policy)
+{
+	char detail[UNFILLED_TEXT_MAX];
+	struct message reply;
+	struct text text;
+
+	text_init(&text, detail, sizeof(detail));
+	text_add(&text, "policy ");
+	text_add(&text, policy->name);
+	text_add(&text, AWAITED_HOME_TEXT "key in its backups; ");
+	text_add(&text, unfilled_fix(node_map_in_force(request->loop)));
+	gateway_reply_begin(request->loop, &reply, request->message->request, STATUS_QUORUM_UNAVAILABLE);
+	reply.reply.more = true;
+	reply.reply.detail = bytes_text(detail);
+	node_reply(request->loop, request->connection, &reply);
+}
+
+static __attribute__((noinline)) bool check_while_restoring(const struct node *node, struct client_request *request)
+{
+	if (is_exempt(&request->message->ask))
+		return true;
+	if (locates_subjects(request)) {
+		request->at_once = false; /* Only a read with a slot gets unfilled_explain_miss(). */
+		return true;
+	}
+	const struct policy *unfilled = unfilled_policy_of(node_map_in_force(node), request);
+
+	if (unfilled == NULL)
+		return true;
+	if (request_is_ahead(node, request)) /* The policy may be filled in the client's map. */
+		return request_busy(
+			request, BUSY_BEHIND, "this node has not received the client's cluster map yet; retry shortly");
+	if (request->loop != NULL)
+		refuse(request, unfilled);
+	return false;
+}
+
+bool restore_check_filled(const struct node *node, struct client_request *request)
+{
+	return !map_has_unfilled_policy(node_map_in_force(node)) || check_while_restoring(node, request);
+}
+
+bool restore_check_key_read(const struct node *node, struct key_read *read)
+{
+	const struct cluster_map *map = node_map_in_force(node);
+
+	if (!map_has_unfilled_policy(map))
+		return true;
+	const struct policy *policy = map_policy_find(map, read->hosted->policy);
+
+	return policy != NULL && !policy_is_unfilled(map, policy->name);
+}
+
+struct bytes unfilled_explain_miss(
+	const struct cluster_map *map, uint64_t policy, struct bytes key, char out[UNFILLED_TEXT_MAX])
+{
+	struct subject subject;
+
+	if (!map_has_unfilled_policy(map) || subject_of_key(map, key, &subject) != SUBJECT_KEY_RESERVED)
+		return bytes_of(NULL, 0);
+	const struct map_binding *binding = subject.binding;
+	const bool is_alias = alias_index_of_key(map, key, &subject);
+	const char *home = is_alias ? awaited_home_of_aliases(map) : awaited_home_of(map, binding);
+
+	if (home == NULL ||
+		!(is_alias || subject_row_of(binding, key) == SUBJECT_ROW_ENTRY || policy_is_awaited(map, policy)))
+		return bytes_of(NULL, 0);
+	return bytes_text(awaited_home_explain(home, is_alias ? "alias" : "subject", out, UNFILLED_TEXT_MAX));
+}
