@@ -19,6 +19,7 @@
 #include "client/view/quorum_findings.h"
 #include "client/view/rule_findings.h"
 #include "client/view/states.h"
+#include "client/view/unfilled.h"
 #include "client/view/writable.h"
 #include "wire/message.h"
 
@@ -882,6 +883,7 @@ json_t *diagnosis_items(const struct cluster_map *map, const struct statuses *st
 	shards(&diagnosis);
 	blocked_shards(&diagnosis);
 	suspended_directories(&diagnosis);
+	unfilled_advise(map, diagnosis.items[VERDICT_UNAVAILABLE]);
 	writability(&diagnosis);
 	for (uint32_t i = 0; i < statuses->count; i++)
 		replicas_behind(&diagnosis, &statuses->at[i]);

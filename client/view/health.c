@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "client/view/unfilled.h"
 #include "policy/consent/approval.h"
 #include "policy/map/reach.h"
 #include "policy/map/restore_table.h"
@@ -226,6 +227,7 @@ bool health_lacks_new_voters(const struct health *health)
 
 void health_of(const struct cluster_map *map, const struct statuses *statuses, struct health *health)
 {
+	char unfilled[UNFILLED_PROBLEM_MAX];
 	struct voter_loss loss;
 
 	memset(health, 0, sizeof(*health));
@@ -267,6 +269,9 @@ void health_of(const struct cluster_map *map, const struct statuses *statuses, s
 		worse(health, VERDICT_DEGRADED,
 			"erasure is overdue%s: %llu replicas have kept deleted data for longer than erase_within", "",
 			health->erasures_late);
+	health->verdict_if_filled = health->verdict;
+	if (unfilled_problem(map, unfilled))
+		worse(health, VERDICT_UNAVAILABLE, "%s", unfilled, 0);
 	name_absence_first(health);
 }
 

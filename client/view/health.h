@@ -14,6 +14,7 @@ struct region_health {
 };
 struct health {
 	enum verdict verdict;
+	enum verdict verdict_if_filled; /* Without the unfilled policies, for which waiting does nothing. */
 	uint32_t nodes, alive, shards, led, under_copied, operations;
 	uint32_t
 		dns_failures; /* Nodes whose names could not be resolved. No recovery is advised while there are any. */

@@ -120,7 +120,7 @@ static bool is_healthy_and_current(const struct up *up, struct health *health)
 		if (field_u64(up->statuses.at[i].json, "map_epoch") != map->epoch)
 			return false;
 	}
-	return health->verdict == VERDICT_WELL && health->operations == 0 && health->unreported == 0 &&
+	return health->verdict_if_filled == VERDICT_WELL && health->operations == 0 && health->unreported == 0 &&
 	       health->meta_voters >= health->meta_voters_wanted;
 }
 
@@ -142,7 +142,7 @@ static void check_settled(struct up *up)
 		memcpy(reason, up->faults, REASON_SIZE);
 	else if (!is_healthy_and_current(up, &health))
 		snprintf(reason, REASON_SIZE, "%s",
-			health.verdict != VERDICT_WELL ? health.problem : "the cluster is applying changes");
+			health.verdict_if_filled != VERDICT_WELL ? health.problem : "the cluster is applying changes");
 	else if (up_unencrypted_node(up) != NULL)
 		snprintf(reason, REASON_SIZE,
 			"node %s does not encrypt; install its prepared directory and restart it, or see `domctl "

@@ -1,0 +1,50 @@
+/* See unfilled.h. */
+#include "client/view/unfilled.h"
+
+#include <stdio.h>
+
+#include "base/text.h"
+#include "policy/map/inventory.h"
+#include "policy/map/restore_table.h"
+#include "policy/map/unfilled.h"
+
+enum { NAMES_SHOWN = 4 };
+
+bool unfilled_problem(const struct cluster_map *map, char out[UNFILLED_PROBLEM_MAX])
+{
+	char buffer[NAMES_SHOWN * (POLICY_NAME_MAX + 2)];
+	struct text names;
+	uint32_t count = 0;
+
+	if (map->restores->all_unfilled) {
+		snprintf(out, UNFILLED_PROBLEM_MAX, "no policy is restored yet");
+		return true;
+	}
+	text_init(&names, buffer, sizeof(buffer));
+	for (uint32_t i = 0; i < map->inventory->policy_count; i++) {
+		const struct inherited_policy *policy = &map->inventory->policies[i];
+
+		if (!policy->unfilled || !policy_is_unfilled(map, policy->name) || ++count > NAMES_SHOWN)
+			continue;
+		text_add(&names, count > 1 ? ", " : "");
+		text_add(&names, policy->name);
+	}
+	if (count > NAMES_SHOWN)
+		snprintf(out, UNFILLED_PROBLEM_MAX, "policies %s and %u more are not restored yet", buffer,
+			count - NAMES_SHOWN);
+	else if (count > 0)
+		snprintf(out, UNFILLED_PROBLEM_MAX, "%s %s %s not restored yet", count == 1 ? "policy" : "policies",
+			buffer, count == 1 ? "is" : "are");
+	return count > 0;
+}
+
+void unfilled_advise(const struct cluster_map *map, json_t *unavailable)
+{
+	char problem[UNFILLED_PROBLEM_MAX];
+
+	if (unfilled_problem(map, problem))
+		json_array_append_new(unavailable,
+			json_pack("{ss ss ss ss}", "urgency", "unavailable", "what", problem, "why",
+				"a policy refuses reads and writes, and is not backed up, until its keys are restored",
+				"do", unfilled_fix(map)));
+}
