@@ -1,9 +1,10 @@
 """Checks how a cluster treats the targets, policies and feeds that it lacks."""
 from typing import Any
 
-from administration import insist
+from administration import insist, read_status
 from feeds import feeds_in, is_elsewhere
 from processes import Result
+from rules import KEYS
 from violation import Invariant
 from world import World
 
@@ -17,7 +18,7 @@ def lacking_targets(world: World) -> list[str]:
 
 def read_missing(world: World) -> dict[str, Any]:
     """Empty for a release that does not know what it lacks."""
-    return dict(insist(world.site, "status").items[0].get("missing", {}))
+    return dict(read_status(world.site).items[0].get("missing", {}))
 
 
 def check_stand_ins(world: World) -> None:
@@ -26,11 +27,26 @@ def check_stand_ins(world: World) -> None:
             world.report(Invariant.WHOLE, f"a target is written to while it is {volume.shows}", f"{name}: {changed}")
 
 
+def check_unfilled(world: World) -> None:
+    """A policy that `cluster restore` has yet to fill refuses requests and backups, and the verdict says so."""
+    site, model = world.site, world.model
+    unfilled = site.expectations.unfilled
+    if (read_status(site).exit != 0) != bool(unfilled):
+        world.report(Invariant.WHOLE, "the verdict disagrees with what is unfilled", str(sorted(unfilled)))
+    for policy, key in {model.policy_of(key) or "": key for key in KEYS if model.policy_of(key) in unfilled}.items():
+        region = ("--as-region", min(model.regions_of(key)))
+        for command in (("key", "get", key, *region), ("key", "delete", key, *region),
+                        ("backup", "create", "--policy", policy)):
+            if (result := site.cluster.domctl(*command)).exit in (0, 1):
+                world.report(Invariant.WHOLE, f"an unfilled policy accepts {result.verb}", str(result))
+
+
 def check_status(world: World) -> None:
     """What it says of policies is checked by reading their keys."""
     recovery = world.site.recovery
     if recovery is None or not recovery.has_begun:
         return
+    check_unfilled(world)
     missing = read_missing(world)
     named = {target["url"] for target in missing.get("targets", [])}
     absent = {world.url_of(name) for name in world.volumes if name not in recovery.attached}

@@ -80,8 +80,19 @@ def approve_proposals(site: Site) -> None:
             persist(site, "policy", "approve", proposal["id"], "--wait", certs=f"operator-{owner.split('/')[-1]}")
 
 
+def read_status(site: Site) -> Result:
+    """Waits until the cluster is healthy, or says that it waits for `cluster restore`."""
+    for _ in attempts():
+        result = insist(site, "status", final=[5] if site.recovery else [])
+        if result.exit == 0 or (result.items and "restored yet" in result.items[0]["problem"]):
+            return result
+    raise no_way_out(result)
+
+
 def settle(site: Site) -> None:
     """Waits until the cluster is healthy and idle, if it can be."""
+    if site.recovery and "restored yet" in str(site.cluster.domctl("status").items):
+        return
     if site.cluster.running == site.cluster.nodes and site.state is not State.OUTAGE:
         insist(site, "cluster", "wait", "--until", "healthy" if site.state is State.RESTORING else "settled")
 

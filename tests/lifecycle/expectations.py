@@ -44,6 +44,8 @@ class Expectations:
         self.thread = threading.local()
         # The homes that `cluster restore` has not brought back yet.
         self.awaited_homes: set[str] = set()
+        # The policies that must refuse reads and writes, because `cluster restore` has yet to fill them.
+        self.unfilled: set[str] = set()
 
     def is_not_restored(self, error: str) -> bool:
         """Whether the error says, rightly, that a subject or alias can only be in the backups of an awaited home."""

@@ -143,7 +143,8 @@ def check_whole_value(world: World, key: str, data: bytes | None, how: str) -> V
 
 
 def readable(world: World, keys: Iterable[str]) -> list[str]:
-    return [key for key in keys if available(world, to_read(world, key))]
+    unfilled = world.site.expectations.unfilled
+    return [key for key in keys if available(world, to_read(world, key)) and world.model.policy_of(key) not in unfilled]
 
 
 def check_reads(world: World) -> None:
@@ -201,7 +202,7 @@ def check_aliases(world: World) -> None:
                 check_alias_list(world, subject)
         for alias in world.model.values_of(ALIASES):
             home = world.model.policy_of(alias.key) if world.model.permitted(alias.key) == {alias} else None
-            for region in PLACES:
+            for region in PLACES if world.model.policy_of(alias.key) not in world.site.expectations.unfilled else ():
                 if available(world, to_look_up(world, home, region) | inherited(world, [alias.key])):
                     check_lookup(world, alias, region)
 

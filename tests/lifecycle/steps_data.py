@@ -31,6 +31,8 @@ def give_home(world: World, key: str, home: str) -> bool:
     model, subject = world.model, subject_of(key)
     if model.homes.get(subject or "") in world.site.expectations.awaited_homes:
         return False
+    if model.policy_of(key) in world.site.expectations.unfilled:
+        return False
     if subject is not None and model.rules.has_subjects and subject not in model.homes:
         if world.site.recovery:
             # Its backups may have it in another home, and the restore would refuse its keys.

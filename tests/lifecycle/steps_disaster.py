@@ -10,7 +10,7 @@ from typing import Any
 from absences import check_stand_ins, check_status, lacking_targets, read_missing
 from administration import approve_proposals, insist, no_way_out, persist, read_rules
 from feeds import delete_restored_feeds
-from invariants import check_files, check_restored_bindings, check_whole_value, read_homes, read_key
+from invariants import check_files, check_restored_bindings, check_whole_value, read_homes, read_key, readable
 from model import ABSENT, Source
 from processes import CLUSTER, PLACES, Result
 from rules import KEYS, ROWS, subject_of
@@ -215,12 +215,17 @@ def conclude_stage(world: World, recovery: Recovery, result: Result, step: str) 
     model.rules = read_rules(site)
     site.application.reconnect()
     check_restored_bindings(world)
+    # Until a backup has been read, `cluster restore` leaves it to the next restore to mark the policies.
+    marks_policies = world.has_level_5 and (step == "cluster restore" or (recovery.awaits_homes
+                                                                          and not recovery.has_begun))
     recovery.has_begun = bool(model.rules.bindings)
     if not recovery.has_begun:
         return
     missing = read_missing(world)
     site.expectations.awaited_homes = {policy for policy in missing.get("policies", ())
                                        if recovery.awaits_homes and policy.startswith("home-")}
+    unrestored = set(missing.get("policies", ())) - ({world.features.directory} & set(model.rules.store_in))
+    site.expectations.unfilled = unrestored if marks_policies else unrestored & site.expectations.unfilled
     done = (set(recovery.rules.store_in) - set(missing["policies"]) if missing
             else {item["policy"] for item in result.items if result.exit == 0})
     source = Source(recovery.values, overwrite=False)
@@ -294,7 +299,7 @@ def check_reads_without_region(world: World, region: str) -> None:
             world.report(Invariant.WHOLE, "a subject is called absent while a home is not restored", str(stranger))
     for key in KEYS if model.rules.bindings else ():
         if model.regions_of(key) != {region}:
-            if subject_of(key) is None or subject_of(key) in model.homes:
+            if readable(world, [key]) and (subject_of(key) is None or subject_of(key) in model.homes):
                 check_whole_value(world, key, read_key(world, key), "read")
             continue
         result = world.site.cluster.domctl("key", "get", key, "--as-region", region)
@@ -332,7 +337,7 @@ def back_up_stage(world: World) -> None:
     for policy in policies_within_reach(world, recovery) if recovery else ():
         # A generated directory allows only the homes' regions, and the targets' places are wider.
         is_generated = policy == world.features.directory and not world.features.own_directory
-        if policy in world.model.rules.store_in and not is_generated:
+        if policy in set(world.model.rules.store_in) - world.site.expectations.unfilled and not is_generated:
             insist(world.site, "backup", "create", "--wait", "--policy", policy)
 
 
