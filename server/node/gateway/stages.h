@@ -46,8 +46,8 @@ struct served_read;
 	CHECK(subject_check_job)         /* subject/ */ \
 	CHECK(access_check_request)      /* access/ */ \
 	CHECK(subject_check_awaited)     /* subject/ */ \
-	CHECK(restore_check_filled)      /* restore/ */ \
 	CHECK(gateway_check_replica) \
+	CHECK(restore_check_filled)      /* restore/ */ \
 	CHECK(subject_choose_path)       /* subject/ */
 
 /* On the loop: a request has been refused or answered, or waits in a slot. */

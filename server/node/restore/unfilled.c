@@ -1,6 +1,7 @@
 /* See unfilled.h. */
 #include "server/node/restore/unfilled.h"
 
+#include "base/buffer.h"
 #include "base/text.h"
 #include "policy/map/awaited.h"
 #include "policy/map/unfilled.h"
@@ -54,8 +55,25 @@ static const struct policy *unfilled_policy_of(const struct cluster_map *map, co
 	return destination != NULL && policy_is_unfilled(map, destination->name) ? destination : NULL;
 }
 
+/* The deletes of a level 4 client's erasure lack `erases`. That client takes AWAITED_HOME_TEXT to mean that there is
+ * nothing to delete, and records the erasure. So a delete gets that text only if this replica lacks the key. */
+static bool deletes_stored_key(const struct client_request *request)
+{
+	const struct message_request *ask = &request->message->ask;
+	struct driver *driver = request->hosted->driver;
+	struct buffer *row = NULL;
+
+	if (ask->operation != OPERATION_DELETE)
+		return false;
+	const bool is_absent = driver_rows_whole(driver) &&
+			       engine_lookup(driver_engine(driver), ask->key, true, &row) == STATUS_NOT_FOUND;
+
+	buffer_unref(row);
+	return !is_absent;
+}
+
 /* Every release knows this status, and takes it to mean that nothing was changed. With `more`, a client stops once each
- * replica has refused. AWAITED_HOME_TEXT lets the erasures of a level 4 client go on. */
+ * replica has refused. */
 static void refuse(const struct client_request *request, const struct policy *policy)
 {
 	char detail[UNFILLED_TEXT_MAX];
@@ -65,7 +83,8 @@ static void refuse(const struct client_request *request, const struct policy *po
 	text_init(&text, detail, sizeof(detail));
 	text_add(&text, "policy ");
 	text_add(&text, policy->name);
-	text_add(&text, AWAITED_HOME_TEXT "key in its backups; ");
+	text_add(&text,
+		deletes_stored_key(request) ? " is not restored yet; " : AWAITED_HOME_TEXT "key in its backups; ");
 	text_add(&text, unfilled_fix(node_map_in_force(request->loop)));
 	gateway_reply_begin(request->loop, &reply, request->message->request, STATUS_QUORUM_UNAVAILABLE);
 	reply.reply.more = true;
