@@ -6,7 +6,7 @@
 #include "policy/backup/summary.h"
 #include "policy/map/inventory.h"
 #include "policy/map/reach.h"
-#include "policy/map/unfilled.h"
+#include "policy/restore/unfilled.h"
 
 /* The alert DomicileBackupTooOld has the same limits. */
 enum { OVERDUE_INTERVALS = 2, OVERDUE_GRACE_S = 3600, UNSCHEDULED_AGE_S = 26 * 3600 };

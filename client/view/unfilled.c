@@ -6,7 +6,7 @@
 #include "base/text.h"
 #include "policy/map/inventory.h"
 #include "policy/map/restore_table.h"
-#include "policy/map/unfilled.h"
+#include "policy/restore/unfilled.h"
 
 enum { NAMES_SHOWN = 4 };
 

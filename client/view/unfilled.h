@@ -1,4 +1,4 @@
-/* Reports the policies that `cluster restore` has yet to fill (policy/map/unfilled.h). They refuse requests, so the
+/* Reports the policies that `cluster restore` has yet to fill (policy/restore/unfilled.h). They refuse requests, so the
  * cluster is unavailable although its shards have leaders. */
 #ifndef DOMICILE_VIEW_UNFILLED_H
 #define DOMICILE_VIEW_UNFILLED_H

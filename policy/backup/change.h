@@ -87,7 +87,7 @@ struct backup_add_ancestors {
 
 /* Of BACKUP_EXPECT_RESTORE and BACKUP_BEGIN_DRILL. */
 struct backup_expect_restore {
-	bool marks_unfilled; /* `cluster restore` sends it. Meta ignores it below level 5. See policy/map/unfilled.h. */
+	bool marks_unfilled; /* Level 5: `cluster restore` sends it. See policy/restore/unfilled.h. */
 };
 
 struct backup_give_up_policy {

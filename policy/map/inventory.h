@@ -29,7 +29,7 @@ struct inherited_policy {
 	bool is_home;	  /* A subject binding of an ancestor had it among its homes. */
 	uint8_t cluster[LINEAGE_ID_SIZE]; /* The ancestor whose backups have those keys. */
 	/* Level 5. A successor inherits neither. */
-	bool unfilled; /* With `awaited`: the policy does not serve. See unfilled.h. */
+	bool unfilled; /* With `awaited`: the policy does not serve. See policy/restore/unfilled.h. */
 	bool given_up; /* Without `unrestored`: the operator has given up its keys. */
 };
 

@@ -67,7 +67,7 @@ struct restore_table {
 	 * until a restore writes or the operator chooses to start afresh. */
 	bool awaits_restore;
 	/* Level 5, with `awaits_restore`: `cluster restore` has read no backup yet, so any policy may lack keys. See
-	 * unfilled.h. */
+	 * policy/restore/unfilled.h. */
 	bool all_unfilled;
 };
 

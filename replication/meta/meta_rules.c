@@ -18,7 +18,7 @@
 #include "policy/map/inventory.h"
 #include "policy/map/reach.h"
 #include "policy/map/restore_table.h"
-#include "policy/map/unfilled.h"
+#include "policy/restore/unfilled.h"
 #include "replication/meta/meta_abandon.h"
 #include "replication/meta/meta_away.h"
 #include "replication/meta/meta_batch.h"

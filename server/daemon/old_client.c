@@ -12,8 +12,8 @@
 #include "policy/map/change.h"
 #include "policy/placement/plan.h"
 #include "policy/map/subject_binding.h"
+#include "policy/restore/unfilled.h"
 #include "server/node/control/admin.h"
-#include "server/node/restore/unfilled.h"
 #include "wire/large.h"
 
 uint8_t old_client_level(const struct message_hello *hello)

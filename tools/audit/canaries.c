@@ -12,7 +12,7 @@
 #include "base/durable.h"
 #include "base/random.h"
 #include "policy/map/reach.h"
-#include "policy/map/unfilled.h"
+#include "policy/restore/unfilled.h"
 #include "tools/cli/errors.h"
 #include "tools/cli/form.h"
 #include "tools/cli/output.h"

@@ -6,7 +6,7 @@
 #include "base/time_units.h"
 #include "client/admin.h"
 #include "client/view/backup.h"
-#include "policy/map/unfilled.h"
+#include "policy/restore/unfilled.h"
 #include "tools/backup/control.h"
 #include "tools/cli/errors.h"
 #include "tools/cli/output.h"

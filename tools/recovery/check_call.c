@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "policy/map/reach.h"
-#include "policy/map/unfilled.h"
+#include "policy/restore/unfilled.h"
 #include "tools/recovery/check_pass.h"
 
 enum {

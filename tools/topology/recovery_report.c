@@ -7,7 +7,7 @@
 #include "policy/map/inventory.h"
 #include "policy/map/restore_table.h"
 #include "policy/map/subject_binding.h"
-#include "policy/map/unfilled.h"
+#include "policy/restore/unfilled.h"
 #include "policy/restore/unread.h"
 #include "tools/cli/advice.h"
 #include "tools/cli/output.h"

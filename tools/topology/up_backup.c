@@ -7,7 +7,7 @@
 #include "policy/backup/secrets.h"
 #include "policy/backup/summary.h"
 #include "policy/backup/users.h"
-#include "policy/map/unfilled.h"
+#include "policy/restore/unfilled.h"
 #include "tools/backup/control.h"
 #include "tools/backup/target_keys.h"
 #include "tools/cli/backup_warnings.h"

@@ -5,7 +5,7 @@
 
 #include "policy/backup/need.h"
 #include "policy/map/restore_table.h"
-#include "policy/map/unfilled.h"
+#include "policy/restore/unfilled.h"
 #include "replication/meta/backup/inventory.h"
 #include "replication/meta/backup/removed.h"
 #include "replication/meta/meta_internal.h"

@@ -277,31 +277,6 @@ void meta_inventory_target_attached(struct cluster_map *map, const struct backup
 			meta_inventory_remove_target(map, &map->inventory->targets[i]);
 }
 
-/* A schedule that an earlier stage has started would leave the policy without a backup for up to its whole period. */
-static void make_schedules_due(struct cluster_map *map, const char *name)
-{
-	const struct policy *policy = map_policy_by_name(map, name);
-
-	for (uint32_t i = 0; policy != NULL && i < map->backup.target_count; i++) {
-		struct backup_target *target = &map->backup.targets[i];
-
-		if (target->schedule.every_s != 0 && backup_target_takes(map, policy, target))
-			target->scheduled_us = 0;
-	}
-}
-
-/* UF4: nothing else clears `unfilled`. */
-void meta_inventory_release_policy(struct cluster_map *map, const char *name, bool is_restored)
-{
-	struct inherited_policy *policy = find_policy(map, name);
-
-	assert(policy != NULL && (policy->unrestored || is_restored));
-	if (policy->unrestored && (is_restored || policy->unfilled))
-		make_schedules_due(map, name);
-	policy->unrestored = policy->begun = policy->unfilled = false;
-	policy->given_up = !is_restored && map_feature(map, FEATURE_UNFILLED);
-}
-
 bool meta_inventory_give_up_policy(
 	struct cluster_map *map, const struct backup_give_up_policy *request, bool dry_run, struct meta_result *result)
 {
@@ -313,7 +288,7 @@ bool meta_inventory_give_up_policy(
 	if (!meta_restore_check_unused(map, NULL, name, result))
 		return false;
 	if (!dry_run)
-		meta_inventory_release_policy(map, name, false);
+		meta_restore_release_policy(map, name, false);
 	return true;
 }
 

@@ -1,5 +1,5 @@
 /* Keeps the map's inventory (policy/map/inventory.h): fills it when the cluster adopts a predecessor, and takes out
- * what is attached or given up; restore/restore.c reports what is restored. See docs/internals/restore.md. Pure. */
+ * what is attached or given up; restore/restore.c notes what is restored. See docs/internals/restore.md. Pure. */
 #ifndef DOMICILE_REPLICATION_META_BACKUP_INVENTORY_H
 #define DOMICILE_REPLICATION_META_BACKUP_INVENTORY_H
 
@@ -13,8 +13,6 @@ bool meta_inventory_check_room(
 void meta_inventory_adopt(struct cluster_map *map, const struct inheritance *inheritance, bool was_ancestor);
 /* `cluster restore` means to bring back every unrestored policy. From level 5 on they are unfilled. */
 void meta_inventory_await_all(struct cluster_map *map);
-/* The policy is no longer unrestored: a restore of all its keys is complete, or else the operator has given them up. */
-void meta_inventory_release_policy(struct cluster_map *map, const char *name, bool is_restored);
 
 void meta_inventory_remove_target(struct cluster_map *map, const struct absent_target *target);
 void meta_inventory_target_attached(struct cluster_map *map, const struct backup_target *target);

@@ -5,7 +5,7 @@
 #include "policy/clock_doubt.h"
 #include "policy/map/reach.h"
 #include "policy/map/subject_binding.h"
-#include "policy/map/unfilled.h"
+#include "policy/restore/unfilled.h"
 #include "replication/meta/backup/backup.h"
 #include "replication/meta/meta_abandon.h"
 #include "replication/meta/meta_internal.h"

@@ -6,7 +6,6 @@
 
 #include "policy/map/inventory.h"
 #include "policy/restore/change.h"
-#include "replication/meta/backup/inventory.h"
 #include "replication/meta/restore/drill.h"
 #include "replication/meta/restore/held.h"
 #include "replication/meta/restore/rules_check.h"
@@ -126,6 +125,33 @@ static bool has_keys_of(const struct lineage *lineage, const uint8_t *source, co
 	return used != NULL && (wanted == NULL || used <= wanted);
 }
 
+/* A schedule that an earlier stage has started would leave the policy without a backup for up to its whole period. */
+static void make_schedules_due(struct cluster_map *map, const char *name)
+{
+	const struct policy *policy = map_policy_by_name(map, name);
+
+	for (uint32_t i = 0; policy != NULL && i < map->backup.target_count; i++) {
+		struct backup_target *target = &map->backup.targets[i];
+
+		if (target->schedule.every_s != 0 && backup_target_takes(map, policy, target))
+			target->scheduled_us = 0;
+	}
+}
+
+/* UF4: nothing else clears `unfilled`. */
+void meta_restore_release_policy(struct cluster_map *map, const char *name, bool is_restored)
+{
+	const struct inherited_policy *found = inventory_policy_by_name(map, name);
+
+	assert(found != NULL && (found->unrestored || is_restored));
+	struct inherited_policy *policy = &map->inventory->policies[found - map->inventory->policies];
+
+	if (policy->unrestored && (is_restored || policy->unfilled))
+		make_schedules_due(map, name);
+	policy->unrestored = policy->begun = policy->unfilled = false;
+	policy->given_up = !is_restored && map_feature(map, FEATURE_UNFILLED);
+}
+
 /* Call it when a part begins to write, and when it ends. */
 static void note_in_inventory(
 	struct cluster_map *map, const struct restore_record *record, const struct restore_task *part)
@@ -138,7 +164,7 @@ static void note_in_inventory(
 	struct inherited_policy *policy = &map->inventory->policies[found - map->inventory->policies];
 
 	if (part->progress.state == RESTORE_COMPLETE && part->progress.counts[RESTORE_REFUSED] == 0)
-		meta_inventory_release_policy(map, policy->name, true);
+		meta_restore_release_policy(map, policy->name, true);
 	policy->begun = policy->unrestored;
 }
 

@@ -16,5 +16,7 @@ void meta_restore_observe(struct cluster_map *map, const struct change *change);
 bool meta_restore_check_unused(
 	const struct cluster_map *map, const char *target, const char *policy, struct meta_result *result);
 void meta_restore_check(const struct cluster_map *map); /* Asserts the invariants. */
+/* The policy is no longer unrestored: a restore of all its keys is complete, or else the operator has given them up. */
+void meta_restore_release_policy(struct cluster_map *map, const char *name, bool is_restored);
 
 #endif

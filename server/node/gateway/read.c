@@ -16,10 +16,10 @@
 #include "base/buffer.h"
 #include "base/hash.h"
 #include "base/time_units.h"
+#include "policy/restore/unfilled.h"
 #include "server/node/gateway/gateway.h"
 #include "server/node/node_internal.h"
 #include "server/node/node_job.h"
-#include "server/node/restore/unfilled.h"
 #include "wire/txn.h"
 
 enum {

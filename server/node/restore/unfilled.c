@@ -1,11 +1,9 @@
-/* See unfilled.h. */
-#include "server/node/restore/unfilled.h"
-
+/* Refuses the requests for an unfilled policy (UF1 of policy/restore/unfilled.h). The checks are rows of the lists in
+ * server/node/gateway/stages.h, and also run on reactors. */
 #include "base/buffer.h"
 #include "base/text.h"
 #include "policy/map/awaited.h"
-#include "policy/map/unfilled.h"
-#include "policy/subject/alias.h"
+#include "policy/restore/unfilled.h"
 #include "server/node/gateway/at_once.h"
 #include "server/node/subject/request.h"
 #include "wire/txn.h"
@@ -126,21 +124,4 @@ bool restore_check_key_read(const struct node *node, struct key_read *read)
 	const struct policy *policy = map_policy_find(map, read->hosted->policy);
 
 	return policy != NULL && !policy_is_unfilled(map, policy->name);
-}
-
-struct bytes unfilled_explain_miss(
-	const struct cluster_map *map, uint64_t policy, struct bytes key, char out[UNFILLED_TEXT_MAX])
-{
-	struct subject subject;
-
-	if (!map_has_unfilled_policy(map) || subject_of_key(map, key, &subject) != SUBJECT_KEY_RESERVED)
-		return bytes_of(NULL, 0);
-	const struct map_binding *binding = subject.binding;
-	const bool is_alias = alias_index_of_key(map, key, &subject);
-	const char *home = is_alias ? awaited_home_of_aliases(map) : awaited_home_of(map, binding);
-
-	if (home == NULL ||
-		!(is_alias || subject_row_of(binding, key) == SUBJECT_ROW_ENTRY || policy_is_awaited(map, policy)))
-		return bytes_of(NULL, 0);
-	return bytes_text(awaited_home_explain(home, is_alias ? "alias" : "subject", out, UNFILLED_TEXT_MAX));
 }

@@ -11,7 +11,7 @@
 #include "policy/backup/settings_record.h"
 #include "policy/map/delta.h"
 #include "policy/map/reach.h"
-#include "policy/map/unfilled.h"
+#include "policy/restore/unfilled.h"
 #include "replication/meta/backup/backup.h"
 #include "replication/meta/restore/restore.h"
 #include "tests/unit/replication/backup_cluster.h"

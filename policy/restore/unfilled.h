@@ -8,8 +8,8 @@
  *
  * The state belongs to a name in the inventory, and is set before the restore creates the policy. So it also holds for
  * a policy that another command creates, or deletes and creates again. Pure. */
-#ifndef DOMICILE_POLICY_MAP_UNFILLED_H
-#define DOMICILE_POLICY_MAP_UNFILLED_H
+#ifndef DOMICILE_POLICY_RESTORE_UNFILLED_H
+#define DOMICILE_POLICY_RESTORE_UNFILLED_H
 
 #include "policy/map/map.h"
 
@@ -22,5 +22,12 @@ bool policy_is_given_up(const struct cluster_map *map, const char *name);
 
 /* Advice on how to make the unfilled policies serve. */
 const char *unfilled_fix(const struct cluster_map *map);
+
+enum { UNFILLED_TEXT_MAX = 256 };
+
+/* For a read that has not found `key` in `policy`. If the key is a row that locates a subject which may be in an
+ * awaited home, returns a text in `out` that says so, and otherwise nothing. See old_client_send(). */
+struct bytes unfilled_explain_miss(
+	const struct cluster_map *map, uint64_t policy, struct bytes key, char out[UNFILLED_TEXT_MAX]);
 
 #endif

@@ -1,11 +1,14 @@
 /* See unfilled.h. */
-#include "policy/map/unfilled.h"
+#include "policy/restore/unfilled.h"
 
 #include <string.h>
 
 #include "policy/backup/need.h"
+#include "policy/map/awaited.h"
 #include "policy/map/inventory.h"
 #include "policy/map/restore_table.h"
+#include "policy/map/subject.h"
+#include "policy/subject/alias.h"
 
 static bool is_only_directory(const struct cluster_map *map, const char *name)
 {
@@ -47,4 +50,21 @@ const char *unfilled_fix(const struct cluster_map *map)
 		       ? "finish `domctl cluster restore`, or start without the old data with `domctl cluster up "
 			 "--confirm`"
 		       : "finish `domctl cluster restore`, or give the policy up with `domctl restore cancel --policy`";
+}
+
+struct bytes unfilled_explain_miss(
+	const struct cluster_map *map, uint64_t policy, struct bytes key, char out[UNFILLED_TEXT_MAX])
+{
+	struct subject subject;
+
+	if (!map_has_unfilled_policy(map) || subject_of_key(map, key, &subject) != SUBJECT_KEY_RESERVED)
+		return bytes_of(NULL, 0);
+	const struct map_binding *binding = subject.binding;
+	const bool is_alias = alias_index_of_key(map, key, &subject);
+	const char *home = is_alias ? awaited_home_of_aliases(map) : awaited_home_of(map, binding);
+
+	if (home == NULL ||
+		!(is_alias || subject_row_of(binding, key) == SUBJECT_ROW_ENTRY || policy_is_awaited(map, policy)))
+		return bytes_of(NULL, 0);
+	return bytes_text(awaited_home_explain(home, is_alias ? "alias" : "subject", out, UNFILLED_TEXT_MAX));
 }
