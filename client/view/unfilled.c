@@ -16,6 +16,8 @@ bool unfilled_problem(const struct cluster_map *map, char out[UNFILLED_PROBLEM_M
 	struct text names;
 	uint32_t count = 0;
 
+	if (!map_has_unfilled_policy(map))
+		return false;
 	if (map->restores->all_unfilled) {
 		snprintf(out, UNFILLED_PROBLEM_MAX, "no policy is restored yet");
 		return true;
@@ -32,10 +34,10 @@ bool unfilled_problem(const struct cluster_map *map, char out[UNFILLED_PROBLEM_M
 	if (count > NAMES_SHOWN)
 		snprintf(out, UNFILLED_PROBLEM_MAX, "policies %s and %u more are not restored yet", buffer,
 			count - NAMES_SHOWN);
-	else if (count > 0)
+	else
 		snprintf(out, UNFILLED_PROBLEM_MAX, "%s %s %s not restored yet", count == 1 ? "policy" : "policies",
 			buffer, count == 1 ? "is" : "are");
-	return count > 0;
+	return true;
 }
 
 void unfilled_advise(const struct cluster_map *map, json_t *unavailable)

@@ -21,6 +21,8 @@ bool policy_is_unfilled(const struct cluster_map *map, const char *name)
 {
 	const struct inventory *inventory = map->inventory;
 
+	if (!map_feature(map, FEATURE_UNFILLED))
+		return false;
 	for (uint32_t i = 0; i < inventory->policy_count; i++)
 		if (inventory->policies[i].unfilled && strcmp(inventory->policies[i].name, name) == 0)
 			return !is_only_directory(map, name);
@@ -31,6 +33,8 @@ bool map_has_unfilled_policy(const struct cluster_map *map)
 {
 	const struct inventory *inventory = map->inventory;
 
+	if (!map_feature(map, FEATURE_UNFILLED))
+		return false;
 	for (uint32_t i = 0; i < inventory->policy_count; i++)
 		if (inventory->policies[i].unfilled && !is_only_directory(map, inventory->policies[i].name))
 			return true;
