@@ -1,12 +1,23 @@
 /* Refuses the requests for an unfilled policy (UF1 of policy/restore/unfilled.h). The checks are rows of the lists in
  * server/node/gateway/stages.h, and also run on reactors. */
-#include "base/buffer.h"
 #include "base/text.h"
 #include "policy/map/awaited.h"
 #include "policy/restore/unfilled.h"
 #include "server/node/gateway/at_once.h"
 #include "server/node/subject/request.h"
-#include "wire/txn.h"
+#include "wire/large.h"
+
+/* Whether the transaction only writes or polls a LARGE_ERASURE row, as in client/erasure/uploads.c. */
+static bool only_erases_uploads(struct bytes parts)
+{
+	struct unpacker unpacker;
+	struct txn_part part;
+	struct large_key row;
+
+	unpack_init(&unpacker, parts);
+	return txn_part_next(&unpacker, &part) && unpack_end(&unpacker) && part.kind != TXN_DELETE &&
+	       large_key_decode(part.key, &row) && row.row == LARGE_ROW_UPLOAD && row.upload == LARGE_ERASURE;
+}
 
 /* An erasure scans, deletes, removes the chunks of uploads with transactions, and queues a subject's job. It also
  * waits for the acknowledgements of feeds. */
@@ -17,7 +28,7 @@ static bool belongs_to_erasure(const struct message_request *ask)
 	case OPERATION_DELETE:
 		return ask->erases;
 	case OPERATION_TXN:
-		return ask->erases && ask->txn_step.size == 0;
+		return ask->erases && ask->txn_step.size == 0 && only_erases_uploads(ask->value);
 	case OPERATION_SUBJECT_JOB:
 		return ask->version == 0;
 	default:
@@ -53,27 +64,17 @@ static const struct policy *unfilled_policy_of(const struct cluster_map *map, co
 	return destination != NULL && policy_is_unfilled(map, destination->name) ? destination : NULL;
 }
 
-/* The deletes of a level 4 client's erasure lack `erases`. That client takes AWAITED_HOME_TEXT to mean that there is
- * nothing to delete, and records the erasure. So a delete gets that text only if this replica lacks the key. */
-static bool deletes_stored_key(const struct client_request *request)
-{
-	const struct message_request *ask = &request->message->ask;
-	struct driver *driver = request->hosted->driver;
-	struct buffer *row = NULL;
-
-	if (ask->operation != OPERATION_DELETE)
-		return false;
-	const bool is_absent = driver_rows_whole(driver) &&
-			       engine_lookup(driver_engine(driver), ask->key, true, &row) == STATUS_NOT_FOUND;
-
-	buffer_unref(row);
-	return !is_absent;
-}
-
 /* Every release knows this status, and takes it to mean that nothing was changed. With `more`, a client stops once each
- * replica has refused. */
+ * replica has refused.
+ *
+ * The deletes of a level 4 client's erasure lack `erases`. That client takes AWAITED_HOME_TEXT to mean that there is
+ * nothing to delete, and reports success. The policy may have the key even if this replica lacks it, so no delete gets
+ * that text. */
 static void refuse(const struct client_request *request, const struct policy *policy)
 {
+	const struct message_request *ask = &request->message->ask;
+	const bool deletes = ask->operation == OPERATION_DELETE ||
+			     (ask->operation == OPERATION_TXN && only_erases_uploads(ask->value));
 	char detail[UNFILLED_TEXT_MAX];
 	struct message reply;
 	struct text text;
@@ -81,8 +82,7 @@ static void refuse(const struct client_request *request, const struct policy *po
 	text_init(&text, detail, sizeof(detail));
 	text_add(&text, "policy ");
 	text_add(&text, policy->name);
-	text_add(&text,
-		deletes_stored_key(request) ? " is not restored yet; " : AWAITED_HOME_TEXT "key in its backups; ");
+	text_add(&text, deletes ? " is not restored yet; " : AWAITED_HOME_TEXT "key in its backups; ");
 	text_add(&text, unfilled_fix(node_map_in_force(request->loop)));
 	gateway_reply_begin(request->loop, &reply, request->message->request, STATUS_QUORUM_UNAVAILABLE);
 	reply.reply.more = true;
