@@ -23,6 +23,11 @@ bool policy_is_given_up(const struct cluster_map *map, const char *name);
 /* Advice on how to make the unfilled policies serve. */
 const char *unfilled_fix(const struct cluster_map *map);
 
+/* In meta's refusal under UF3, between the names of the policy and the binding. */
+#define UNFILLED_BINDING_TEXT " is not restored yet, and keys could move into or out of it with "
+/* Why a restore that records no inventory is refused while every policy is unfilled. */
+#define UNFILLED_OLD_DOMCTL_TEXT "`cluster restore` has begun, and this domctl is too old to continue it"
+
 enum { UNFILLED_TEXT_MAX = 256 };
 
 /* For a read that has not found `key` in `policy`. If the key is a row that locates a subject which may be in an

@@ -1087,6 +1087,7 @@ static const struct policy *unfilled_end(const struct trial *trial, const struct
 	return NULL;
 }
 
+/* It must stay the last check: try_missing() in tools/restore/rules.c takes its refusal to mean that the rules fit. */
 static bool check_unfilled(const struct trial *trial)
 {
 	if (!map_has_unfilled_policy(trial->map))
@@ -1097,8 +1098,7 @@ static bool check_unfilled(const struct trial *trial)
 
 		if (unfilled)
 			return meta_refuse(trial->result, STATUS_CONFLICT, mark_of(trial, binding)->line,
-				TEXTS("policy ", unfilled->name, " is not restored yet, and ", name_of(binding).text,
-					" could move keys into or out of it"),
+				TEXTS("policy ", unfilled->name, UNFILLED_BINDING_TEXT, name_of(binding).text),
 				TEXTS(unfilled_fix(trial->map)));
 	}
 	return true;

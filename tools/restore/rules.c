@@ -4,9 +4,11 @@
  * While nodes are absent, it creates those of their policies too, so that their keys can be erased (placement.h). */
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "policy/map/reach.h"
 #include "policy/map/subject_binding.h"
+#include "policy/restore/unfilled.h"
 #include "tools/cli/wait.h"
 #include "tools/restore/plan.h"
 #include "tools/restore/bindings.h"
@@ -268,6 +270,16 @@ static int check_placed(struct restore_plan *plan)
 	return EXIT_OK;
 }
 
+/* Meta lets only a verified restore add bindings inside an unfilled policy (UF3), and this one is not submitted yet.
+ * That refusal comes last, so the rules have passed every other check. */
+static enum dom_status await_trial(dom_call *call)
+{
+	const enum dom_status status = dom_call_wait(call);
+
+	return status == DOM_CONFLICT && strstr(dom_call_message(call), UNFILLED_BINDING_TEXT) != NULL ? DOM_OK
+												       : status;
+}
+
 static int try_missing(struct restore_plan *plan)
 {
 	const struct invocation *invocation = plan->session.invocation;
@@ -278,7 +290,7 @@ static int try_missing(struct restore_plan *plan)
 	int code = restore_settings_waive_owners(plan, change);
 	if (code == EXIT_OK && change->policy_count + change->binding_count > 0) {
 		dom_call *call = restore_must(client_change(plan->session.client, change, invocation->timeout_ms));
-		const enum dom_status status = dom_call_wait(call);
+		const enum dom_status status = await_trial(call);
 
 		if (dom_status_retryable(status) && status != DOM_POLICY_MISMATCH)
 			code = fail_call(invocation, status, dom_call_message(call), "cannot check the backup's rules");

@@ -340,6 +340,9 @@ static bool add_ancestors(struct cluster_map *map, const struct change *change,
 	if (!map_feature(map, FEATURE_LINEAGE))
 		return meta_refuse(result, STATUS_CONFLICT, 0, TEXTS("recording an ancestor requires feature level 3"),
 			TEXTS("upgrade every node, then run `domctl cluster upgrade finalize`"));
+	if (!inherits && map->restores->all_unfilled) /* `cluster restore` would take the ancestor for restored. */
+		return meta_refuse(
+			result, STATUS_CONFLICT, 0, TEXTS(UNFILLED_OLD_DOMCTL_TEXT), TEXTS(unfilled_fix(map)));
 	if (inherits && !inheritance_decode(request->inheritance, &inheritance))
 		return refuse_malformed(result);
 	if (inherits && !meta_inventory_check_room(map, &inheritance, result))

@@ -3,6 +3,7 @@
 
 #include "policy/backup/need.h"
 #include "policy/clock_doubt.h"
+#include "policy/map/inventory.h"
 #include "policy/map/reach.h"
 #include "policy/map/subject_binding.h"
 #include "policy/restore/unfilled.h"
@@ -11,6 +12,14 @@
 #include "replication/meta/meta_internal.h"
 
 enum need { NOT_NEEDED, ENROLLED, REQUESTED, AS_DIRECTORY };
+
+/* Also true for a missing policy that serves as a directory: its own keys may have no binding yet. */
+static bool lacks_keys(const struct cluster_map *map, const struct policy *policy)
+{
+	const struct inherited_policy *inherited = inventory_policy_by_name(map, policy->name);
+
+	return (inherited != NULL && inherited->unfilled) || policy_is_unfilled(map, policy->name);
+}
 
 static enum need need_of(const struct cluster_map *map, const struct backup_run *run, const struct policy *policy)
 {
@@ -23,7 +32,7 @@ static enum need need_of(const struct cluster_map *map, const struct backup_run 
 			return ENROLLED;
 		broken |= streams[i].target == run->target && streams[i].id != 0 && streams[i].gap;
 	}
-	if (policy_is_unfilled(map, policy->name)) /* UF2 */
+	if (lacks_keys(map, policy)) /* UF2 */
 		return NOT_NEEDED;
 	if (run->trigger == BACKUP_BY_GAP)
 		return broken ? REQUESTED : NOT_NEEDED;
@@ -58,7 +67,7 @@ static void add_directories(const struct cluster_map *map, uint8_t needs[])
 				assert(home >= 0);
 				assert(directory >= 0);
 				if (needs[home] != NOT_NEEDED && needs[directory] == NOT_NEEDED &&
-					!policy_is_unfilled(map, map->policies[directory].name)) {
+					!lacks_keys(map, &map->policies[directory])) {
 					needs[directory] = AS_DIRECTORY;
 					added = true;
 				}
@@ -193,7 +202,7 @@ bool meta_backup_plan(const struct cluster_map *map, const struct backup_run *ru
 				TEXTS("select other policies"));
 		if (policy_is_unplaced(map, id))
 			return meta_refuse_shardless(map, result, &map->policies[position], 0);
-		if (policy_is_unfilled(map, map->policies[position].name))
+		if (lacks_keys(map, &map->policies[position]))
 			return meta_refuse(result, STATUS_CONFLICT, 0,
 				TEXTS("policy ", map->policies[position].name,
 					" is not restored yet, so its backup would lack keys"),
@@ -229,7 +238,7 @@ bool meta_backup_takes_only_unfilled(const struct cluster_map *map, const struct
 	for (const struct policy *at = map->policies; at < map->policies + map->policy_count; at++) {
 		if (!backup_target_takes(map, at, target))
 			continue;
-		if (!policy_is_unfilled(map, at->name))
+		if (!lacks_keys(map, at))
 			return false;
 		takes_any = true;
 	}

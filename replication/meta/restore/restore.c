@@ -6,6 +6,7 @@
 
 #include "policy/map/inventory.h"
 #include "policy/restore/change.h"
+#include "policy/restore/unfilled.h"
 #include "replication/meta/restore/drill.h"
 #include "replication/meta/restore/held.h"
 #include "replication/meta/restore/rules_check.h"
@@ -185,9 +186,8 @@ void meta_restore_observe(struct cluster_map *map, const struct change *change)
 			review_task(map, &table->tasks[i], change->now_us);
 	for (uint32_t i = 0; i < table->count; i++) {
 		settle_record(table, &table->records[i], change->now_us);
-		table->awaits_restore &= table->records[i].request.mode != RESTORE_WRITE;
+		table->awaits_restore &= table->all_unfilled || table->records[i].request.mode != RESTORE_WRITE;
 	}
-	table->all_unfilled &= table->awaits_restore; /* A level 3 domctl restores without an inventory. */
 	for (uint32_t i = table->claim_count; i-- > 0;)
 		if (restore_node_refusal(map, table->claims[i].node, "") != NULL)
 			remove_claim(table, i);
@@ -368,6 +368,13 @@ static bool check_records_taken(const struct step *step, const struct restore_ta
 		       TEXTS("see `domctl status`, and run the restore again when its shards have leaders"));
 }
 
+/* UF4: without an inventory, nothing would record which policies the restore leaves unfilled. */
+static bool check_inventoried(const struct step *step)
+{
+	return !step->table->all_unfilled || meta_refuse(step->result, STATUS_CONFLICT, 0,
+						     TEXTS(UNFILLED_OLD_DOMCTL_TEXT), TEXTS(unfilled_fix(step->map)));
+}
+
 static bool begin_writes(struct step *step)
 {
 	struct restore_record *record = find_record(step->table, step->body.request.id);
@@ -388,6 +395,8 @@ static bool begin_writes(struct step *step)
 			TEXTS("restore ", meta_number(checked.id).text,
 				is_running(tasks) ? " is not verified yet" : " has ended: ", tasks->progress.cause),
 			TEXTS("see `domctl restore status -o wide`, and run the restore again"));
+	if (!check_inventoried(step))
+		return false;
 	for (uint32_t i = 0; i < record->task_count; i++)
 		if (!check_records_taken(step, &tasks[i]))
 			return false;
@@ -468,6 +477,8 @@ static bool adopt(struct step *step)
 	else if (target == NULL)
 		end_task(task, RESTORE_FAILED, STATUS_NOT_FOUND,
 			TEXTS("there is no backup target ", task->source.target), step->change->now_us);
+	else if (step->table->all_unfilled) /* See check_inventoried(). The node would repeat a refused change. */
+		end_task(task, RESTORE_FAILED, STATUS_CONFLICT, TEXTS(UNFILLED_OLD_DOMCTL_TEXT), step->change->now_us);
 	return true;
 }
 

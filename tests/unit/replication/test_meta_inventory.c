@@ -1061,6 +1061,74 @@ static void test_a_fresh_start_leaves_nothing_unfilled(void **state)
 	assert_false(map_has_unfilled_policy(map));
 }
 
+static void test_a_fresh_start_gives_up_the_policies_of_a_failed_stage(void **state)
+{
+	(void)state;
+	map->feature_level = FEATURE_UNFILLED;
+	begin_cluster_restore();
+	adopt(map, lost);
+	accept(map, (struct backup_change){ .action = BACKUP_START_AFRESH });
+	assert_false(map_has_unfilled_policy(map));
+	assert_true(policy_is_given_up(map, "eu") && policy_is_given_up(map, "us"));
+}
+
+static void test_no_fresh_start_follows_a_write(void **state)
+{
+	(void)state;
+	restore_first_stage();
+	assert_refused(submit(map, (struct backup_change){ .action = BACKUP_START_AFRESH }), STATUS_CONFLICT,
+		"already written");
+	assert_true(policy_is_unfilled(map, "us"));
+}
+
+static void test_no_restore_writes_without_an_inventory(void **state)
+{
+	const uint64_t nodes[] = { map_node_by_place(map, "n4")->id, 0 };
+	const struct restore_task task = task_of("eu", "eu", nodes);
+	struct backup_change history = { .action = BACKUP_ADD_ANCESTORS, .add_ancestors.ancestors.count = 1 };
+
+	(void)state;
+	map->feature_level = FEATURE_UNFILLED;
+	begin_cluster_restore();
+	create_policy(map, "eu");
+	memcpy(history.add_ancestors.ancestors.at[0].cluster, lost->cluster, LINEAGE_ID_SIZE);
+	assert_refused(submit(map, history), STATUS_CONFLICT, "too old");
+	restore_step(planning(1, &task, 1));
+	const struct restore_record *record = restore_record_find(map->restores, 1);
+
+	restore_step(reporting(record, restore_tasks_of(map->restores, record), RESTORE_COMPLETE));
+	const struct restore_change begin = beginning(record);
+	const struct change change = restore_change_of(&begin);
+
+	assert_refused(apply(map, &change), STATUS_CONFLICT, "too old");
+	restore_step(adopting(2, nodes[0], &task));
+	record = restore_record_find(map->restores, 2);
+	assert_int_equal(restore_tasks_of(map->restores, record)->progress.state, RESTORE_FAILED);
+	assert_true(policy_is_unfilled(map, "eu"));
+}
+
+static void test_a_missing_directory_serves_but_is_not_backed_up(void **state)
+{
+	struct change_binding subjects = binding_of("cust/", "us");
+
+	(void)state;
+	map->feature_level = FEATURE_UNFILLED;
+	begin_cluster_restore();
+	adopt(map, lost);
+	restore("eu", lost);
+	add_policy_in("us", "eu");
+	subjects.subject = SUBJECT_BY_SEGMENT;
+	subjects.among = bytes_text("eu");
+	bind_now(map, subjects);
+	assert_false(policy_is_unfilled(map, "us"));
+	assert_refused(back_up("us"), STATUS_CONFLICT, "policy us is not restored yet");
+	create(map, "");
+	complete(map);
+	assert_null(backup_stream_find(&map->backup, map_policy_by_name(map, "us")->id, target_id(map, "eu")));
+	give_up("us");
+	assert_int_equal(back_up("us").status, STATUS_OK);
+}
+
 static void test_only_cluster_restore_at_level_5_stops_a_policy(void **state)
 {
 	(void)state;
@@ -1234,6 +1302,10 @@ int main(void)
 		TEST(test_clients_get_no_held_records),
 		TEST(test_every_policy_is_unfilled_until_a_backup_is_read),
 		TEST(test_a_fresh_start_leaves_nothing_unfilled),
+		TEST(test_a_fresh_start_gives_up_the_policies_of_a_failed_stage),
+		TEST(test_no_fresh_start_follows_a_write),
+		TEST(test_no_restore_writes_without_an_inventory),
+		TEST(test_a_missing_directory_serves_but_is_not_backed_up),
 		TEST(test_only_cluster_restore_at_level_5_stops_a_policy),
 		TEST(test_only_a_whole_restore_fills_a_policy),
 		TEST(test_an_unfilled_policy_is_not_backed_up),
