@@ -35,8 +35,8 @@ static uint64_t saturate(struct hop *hop, uint64_t ms)
 
 		rtt_ns = (drain_ns > hop->delay_ns ? drain_ns : hop->delay_ns) + hop->foreign_ns;
 		hop->now_ns += rtt_ns;
-		flow_window_sample(
-			&hop->window, (struct flow_sample){ hop->window.bytes, rtt_ns, hop->foreign_ns, 0 }, hop->now_ns);
+		flow_window_sample(&hop->window, (struct flow_sample){ hop->window.bytes, rtt_ns, hop->foreign_ns, 0 },
+			hop->now_ns);
 	}
 	return rtt_ns / MS_NS;
 }
@@ -76,7 +76,7 @@ static void does_not_hold_back_a_slow_start(void **state)
 	(void)state;
 	struct hop hop = hop_of(50 * KB, 200);
 
-	flow_window_sample(&hop.window, (struct flow_sample){ KB, hop.delay_ns, 0 }, hop.now_ns);
+	flow_window_sample(&hop.window, (struct flow_sample){ KB, hop.delay_ns, 0, 0 }, hop.now_ns);
 	for (hop.bytes_per_s = 200 * KB; hop.bytes_per_s < 20 * MB; hop.bytes_per_s *= 2) {
 		saturate(&hop, 1);
 		assert_true(hop.window.bytes >= 128 * KB);
@@ -129,7 +129,7 @@ static void keeps_its_size_under_light_load(void **state)
 	const uint64_t before = hop.window.bytes;
 
 	for (uint64_t i = 1; i < 100; i++)
-		flow_window_sample(&hop.window, (struct flow_sample){ KB, (70 + i % 2 * 200) * MS_NS, 0 },
+		flow_window_sample(&hop.window, (struct flow_sample){ KB, (70 + i % 2 * 200) * MS_NS, 0, 0 },
 			hop.now_ns + i * SECOND_NS);
 	assert_true(hop.window.bytes >= before - before / 100);
 }
