@@ -512,7 +512,8 @@ static void prefetch_sessions(const struct driver *driver, const struct change_r
 		if (changes[i].entry.kind == ENTRY_COMMAND && head.client != 0)
 			writes[found++] = (struct session_write){ .client = head.client, .sequence = head.sequence };
 	}
-	session_prefetch(driver->sessions, writes, found);
+	if (found > 0) /* A witness has neither bodies nor a table. */
+		session_prefetch(driver->sessions, writes, found);
 }
 
 static enum status write_batch(struct driver *driver, struct apply *apply)
