@@ -631,7 +631,6 @@ int verdict_exit(enum verdict verdict)
 static void ask_through_seeds(const struct session *session, uint32_t timeout_ms, struct answers *answers)
 {
 	const struct cluster_map *map = session->map;
-	const uint32_t seeds = client_seed_count(session->client);
 	bool skipped[MAP_NODES_MAX], needed = false;
 	dom_call *calls[MAP_NODES_MAX];
 
@@ -639,7 +638,9 @@ static void ask_through_seeds(const struct session *session, uint32_t timeout_ms
 		skipped[i] = true;
 		needed |= node_status_blames_dns(&answers->statuses->at[i]);
 	}
-	if (!needed || seeds < 2)
+	const uint32_t seeds = needed ? client_seed_count(session->client) : 0;
+
+	if (seeds < 2)
 		return;
 	assert(seeds <= MAP_NODES_MAX);
 	for (uint32_t i = 0; i < seeds; i++)
