@@ -18,10 +18,10 @@ struct emulator {
 	struct flight flight;
 	struct source wires[LAB_HOSTS_MAX];
 	int epoll_fd;
-	uint64_t foreign;      /* packets to nowhere, or not IPv4: dropped */
-	uint64_t oversleep_ns; /* how late a sleep of this machine ends, learnt */
+	uint64_t foreign;	   /* packets to nowhere, or not IPv4: dropped */
+	uint64_t oversleep_ns;	   /* how late a sleep of this machine ends, learnt */
 	uint64_t limited_until_ns; /* When the last packet of a link with a rate limit is due. */
-	bool real_time;	       /* the kernel runs us before all ordinary processes */
+	bool real_time;		   /* the kernel runs us before all ordinary processes */
 };
 
 /* 0, or an errno. */
