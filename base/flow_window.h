@@ -33,8 +33,8 @@ struct flow_window {
 		uint64_t start_ns;
 		uint64_t estimate;     /* The largest window that a sample supports. */
 		uint64_t delay_min_ns; /* UINT64_MAX: there is no sample yet. */
-		bool has_queued;       /* A sample above limits.min has waited for half of the target. */
-		uint32_t late, timely; /* Samples above limits.min, by whether they have missed the target. */
+		bool has_queued;       /* A sample under load has waited for half of the target. */
+		uint32_t late, timely; /* Samples under load, by whether they have missed the target. */
 	} period;
 };
 

@@ -122,7 +122,7 @@ bool liveness_alive(
 bool liveness_watches(const struct liveness *liveness, uint64_t node);	  /* else it is never heard from */
 /* Whether the node has been watched for less than the support time, so that its silence means nothing yet. */
 bool liveness_is_new(const struct liveness *liveness, uint64_t node, uint64_t now_ns);
-/* The shortest of the last eight round trips, at most UINT32_MAX; 0: unknown. */
+/* The shortest of the last eight round trips, at most UINT32_MAX; 0: unknown. A burst of pongs counts as one. */
 uint32_t liveness_rtt_us(const struct liveness *liveness, uint64_t node);
 /* No lease of this node is ever longer, however far a peer is. */
 uint64_t liveness_longest_support_us(const struct liveness *liveness);

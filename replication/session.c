@@ -247,7 +247,7 @@ static bool note_client(
 	return true;
 }
 
-/* An index slot and its record are two cache misses in a row, so each is asked for for all writes in turn. */
+/* An index slot and its record are two cache misses in a row, so all slots are loaded before any record. */
 void session_prefetch(const struct session_table *table, const struct session_write *writes, uint32_t count)
 {
 	const struct hash_index *index = &table->by_slot;

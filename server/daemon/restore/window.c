@@ -9,7 +9,7 @@ enum {
 	BATCHES_PER_SECOND = 256, /* Under a rate limit. Each batch occupies every replica's event loop. */
 	WINDOW_MIN_BATCHES = 4,	  /* Enough to keep the event loops and journals busy at the same time. */
 	WINDOW_MAX = 16 << 20,
-	QUEUE_DELAY_NS = 5000000, /* The window shrinks when a write takes this much longer than the fastest. */
+	QUEUE_DELAY_NS = 5000000, /* A write may always take this much longer than the fastest. */
 	SHARED_NS = 500000000,	  /* A report of other traffic counts this long, since only some nodes may have any. */
 	BURST_ROWS = 128,
 	PAUSE_BURSTS = 2, /* Followers apply a burst after its reply, which takes part of the pause. */
