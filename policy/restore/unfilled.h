@@ -3,7 +3,8 @@
  *
  * UF1: it serves only restores and erasures (server/node/restore/unfilled.c).
  * UF2: it is not backed up (replication/meta/backup/plan.c).
- * UF3: no change of bindings takes keys out of it, or puts served keys into it (replication/meta/meta_rules.c).
+ * UF3: no change of bindings takes keys out of it, or puts served keys into it. While it has no binding, unbound keys
+ *      count as its keys (replication/meta/meta_rules.c).
  * UF4: it stays unfilled until a restore of all its keys is complete, or the operator gives it up.
  *
  * The state belongs to a name in the inventory, and is set before the restore creates the policy. So it also holds for

@@ -1087,18 +1087,69 @@ static const struct policy *unfilled_end(const struct trial *trial, const struct
 	return NULL;
 }
 
+static bool change_binds(const struct change *change, const char *policy)
+{
+	for (const struct change_binding *at = change->bindings; at < change->bindings + change->binding_count; at++) {
+		struct home_names homes = { 0 };
+
+		if (strcmp(at->policy, policy) == 0)
+			return true;
+		if (at->subject != SUBJECT_NONE && !home_names_parse(at->among, &homes))
+			continue;
+		for (unsigned i = 0; i < homes.count; i++)
+			if (strcmp(homes.at[i], policy) == 0)
+				return true;
+	}
+	return false;
+}
+
+/* The name of an unfilled policy that has no binding even after the change, or NULL. Any unbound key may be in the
+ * backups of such a policy. */
+static const char *unfilled_without_binding(const struct trial *trial)
+{
+	const struct cluster_map *map = trial->map;
+
+	for (uint32_t i = 0; i < map->inventory->policy_count; i++) {
+		const char *name = map->inventory->policies[i].name;
+		const struct policy *policy = map_policy_by_name(map, name);
+
+		if (map->inventory->policies[i].unfilled && !change_binds(trial->change, name) &&
+			(policy == NULL || backup_need_of(map, policy->id) == BACKUP_NEED_NONE))
+			return name;
+	}
+	return NULL;
+}
+
+/* Whether the marked binding would make a policy serve keys that have no binding now. */
+static bool serves_unbound_keys(const struct trial *trial, const struct map_binding *binding)
+{
+	const struct cluster_map *map = trial->map;
+
+	if (binding->policy != 0 || binding->among_count != 0 ||
+		(trial->change->kind == CHANGE_APPLY && restore_is_creating_rules(map)))
+		return false;
+	return (binding->exact || cover_now(map, prefix_of(binding)) == NULL) &&
+	       (binding->subject != SUBJECT_NONE || !policy_is_unfilled(map, mark_of(trial, binding)->policy));
+}
+
 /* It must stay the last check: try_missing() in tools/restore/rules.c takes its refusal to mean that the rules fit. */
 static bool check_unfilled(const struct trial *trial)
 {
 	if (!map_has_unfilled_policy(trial->map))
 		return true;
+	const char *without_binding = unfilled_without_binding(trial);
+
 	for (uint32_t i = 0; i < trial->map->binding_count; i++) {
 		const struct map_binding *binding = &trial->map->bindings[i];
-		const struct policy *unfilled = is_marked(binding) ? unfilled_end(trial, binding) : NULL;
+
+		if (!is_marked(binding))
+			continue;
+		const struct policy *end = unfilled_end(trial, binding);
+		const char *unfilled = end ? end->name : serves_unbound_keys(trial, binding) ? without_binding : NULL;
 
 		if (unfilled)
 			return meta_refuse(trial->result, STATUS_CONFLICT, mark_of(trial, binding)->line,
-				TEXTS("policy ", unfilled->name, UNFILLED_BINDING_TEXT, name_of(binding).text),
+				TEXTS("policy ", unfilled, UNFILLED_BINDING_TEXT, name_of(binding).text),
 				TEXTS(unfilled_fix(trial->map)));
 	}
 	return true;

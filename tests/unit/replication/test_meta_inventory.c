@@ -1200,6 +1200,30 @@ static void test_no_binding_moves_keys_of_an_unfilled_policy(void **state)
 	assert_int_equal(apply_rules(map, &inner, 1, &refused[2], 1).status, STATUS_OK);
 }
 
+static void test_unbound_keys_may_belong_to_an_unfilled_policy_without_bindings(void **state)
+{
+	struct policy us = policy_of("us", "us", 1, SPREAD_ZONE), world = policy_of("world", "*", 1, SPREAD_ZONE);
+	struct change_binding everything = binding_of("", "world");
+	struct change_binding subjects = binding_of("cust/", "world");
+
+	(void)state;
+	map->feature_level = FEATURE_UNFILLED;
+	begin_cluster_restore();
+	adopt(map, lost);
+	create_policy(map, "eu");
+	restore("eu", lost);
+	subjects.subject = SUBJECT_BY_SEGMENT;
+	subjects.among = bytes_text("eu");
+	assert_refused(apply_rules(map, &world, 1, &everything, 1), STATUS_CONFLICT, "us is not restored yet");
+	assert_refused(apply_rules(map, &world, 1, &subjects, 1), STATUS_CONFLICT, "us is not restored yet");
+	assert_int_equal(apply_rules(map, &us, 1, NULL, 0).status, STATUS_OK);
+	assert_refused(apply_rules(map, &world, 1, &everything, 1), STATUS_CONFLICT, "us is not restored yet");
+	bind_now(map, binding_of("eu/x/", "eu"));
+	struct change_binding together[] = { everything, binding_of("us/", "us") };
+
+	assert_int_equal(apply_rules(map, &world, 1, together, 2).status, STATUS_OK);
+}
+
 static void test_a_policy_stays_unfilled_if_it_is_created_again(void **state)
 {
 	struct change deletion = { .kind = CHANGE_POLICY_DELETE, .deleted_policy = "eu" };
@@ -1310,6 +1334,7 @@ int main(void)
 		TEST(test_only_a_whole_restore_fills_a_policy),
 		TEST(test_an_unfilled_policy_is_not_backed_up),
 		TEST(test_no_binding_moves_keys_of_an_unfilled_policy),
+		TEST(test_unbound_keys_may_belong_to_an_unfilled_policy_without_bindings),
 		TEST(test_a_policy_stays_unfilled_if_it_is_created_again),
 		TEST(test_a_policy_is_given_up_until_it_is_restored),
 		TEST(test_level_4_sees_an_unfilled_policy_as_unrestored),
