@@ -340,7 +340,8 @@ bool meta_voters_spread_jurisdictions(struct cluster_map *map, bool dry_run)
 			next->meta_voter = true;
 			continue;
 		}
-		/* Each of the two other jurisdictions has one region, and so one vote. */
+		/* A jurisdiction without a vote would have had a successor, and one exists if there are three voters.
+		 * So each of the two other jurisdictions has one region, and one of five votes. */
 		assert(voters == META_VOTERS_MAX);
 		critical = critical_voter(map, voters - 1);
 		assert(critical);
