@@ -81,6 +81,8 @@ def under_load(world: World) -> Iterator[None]:
             for check in (read_homes, check_reads, check_native_reads):
                 check(world)
             control.shutdown(socket.SHUT_WR)
-            check_report(world, kind, lines.read())
+            if not (report := lines.read()):
+                load.wait(PATIENCE_S)  # It closes the socket before it prints its traceback.
+            check_report(world, kind, report)
     finally:
         reap(load)
