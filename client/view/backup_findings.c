@@ -222,9 +222,11 @@ void backup_findings_of_inventory(const struct cluster_map *map, json_t *items)
 			names_add(&policies, inventory->policies[i].name);
 	if (policies.count > 0)
 		add_advice(items,
-			json_sprintf("the predecessor's polic%s %s %s not restored", policies.count == 1 ? "y" : "ies",
+			json_sprintf("%spolic%s %s %s not restored",
+				map_has_lost_policy(map) ? "" : "the predecessor's ", policies.count == 1 ? "y" : "ies",
 				names_end(&policies), policies.count == 1 ? "is" : "are"),
-			"keys that the predecessor had are missing from this cluster",
+			map_has_lost_policy(map) ? "keys were lost with their nodes"
+						 : "keys that the predecessor had are missing from this cluster",
 			"run `domctl cluster restore` or `domctl backup restore --to latest --policy`, or give a "
 			"policy up with `domctl restore cancel --policy`");
 	names_begin(&feeds);

@@ -137,7 +137,7 @@ struct backup_target backup_addition_target(const struct backup_add_target *addi
 static uint8_t kind_of(uint8_t action)
 {
 	return action <= BACKUP_CANCEL || action == BACKUP_ADD_ANCESTORS || action == BACKUP_ROTATE_KEY ||
-			       action == BACKUP_GIVE_UP_POLICY ||
+			       action == BACKUP_GIVE_UP_POLICY || action == BACKUP_MARK_LOST_POLICY ||
 			       (action >= BACKUP_EXPECT_RESTORE && action <= BACKUP_FORGET_TARGET)
 		       ? CHANGE_BACKUP
 		       : CHANGE_BACKUP_STEP;
@@ -193,6 +193,8 @@ static void tail_codec(struct codec codec, struct backup_change *backup)
 		CODEC_RAW(codec, backup->note_identity.identity);
 	if (backup->action == BACKUP_GIVE_UP_POLICY)
 		CODEC_TEXT(codec, backup->give_up_policy.name);
+	if (backup->action == BACKUP_MARK_LOST_POLICY)
+		CODEC_TEXT(codec, backup->mark_lost_policy.name);
 }
 
 static void body_codec(struct codec codec, struct backup_change *backup)

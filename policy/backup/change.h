@@ -31,7 +31,9 @@ enum backup_action {
 	BACKUP_FORGET_TARGET = 21,
 	BACKUP_NOTE_SEARCH = 22,
 	BACKUP_RELEASE_RECORDS = 23,
-	BACKUP_ACTION_LAST = BACKUP_RELEASE_RECORDS,
+	/* From level 5. */
+	BACKUP_MARK_LOST_POLICY = 24,
+	BACKUP_ACTION_LAST = BACKUP_MARK_LOST_POLICY,
 };
 
 /* --- an administrator's actions, in CHANGE_BACKUP ----------------------------------------------------------- */
@@ -92,6 +94,11 @@ struct backup_expect_restore {
 
 struct backup_give_up_policy {
 	char name[POLICY_NAME_MAX]; /* Of an inherited policy that is not restored. */
+};
+
+/* Makes a policy unfilled whose copies were all on lost nodes. */
+struct backup_mark_lost_policy {
+	char name[POLICY_NAME_MAX];
 };
 
 /* --- the coordinator's actions, in CHANGE_BACKUP_STEP. `target` is a target's ID. --------------------------- */
@@ -187,6 +194,7 @@ struct backup_change {
 		struct backup_create create;
 		struct backup_cancel cancel;
 		struct backup_give_up_policy give_up_policy;
+		struct backup_mark_lost_policy mark_lost_policy;
 		struct backup_expect_restore expect_restore, begin_drill;
 		struct backup_start_scheduled start_scheduled;
 		struct backup_start_repair start_repair;

@@ -653,6 +653,8 @@ static void map_codec(struct codec codec, struct pass *pass)
 	}
 	if (map_feature(map, FEATURE_RESTORE_PLAN))
 		restore_table_codec(codec, map->restores, map->feature_level, pass->cutter);
+	if (map_feature(map, FEATURE_UNFILLED) && map->restores->has_lost_policy && map->lineage.count == 0)
+		inventory_codec(codec, map->inventory, map->feature_level, pass->cutter);
 	/* Fields added here form one piece. */
 	if (map_feature(map, FEATURE_ALIAS_EPOCH))
 		codec_u64(codec, &map->alias_epoch);

@@ -1,6 +1,6 @@
 /* The part of the cluster map that lists what a restored cluster still lacks: the targets, policies and feeds of its
- * predecessors. Only meta changes it (replication/meta/backup/inventory.c). It is empty below FEATURE_INVENTORY and in
- * a cluster without ancestors. See docs/internals/restore.md. Pure. */
+ * predecessors, and the policies of its own that it has lost with their nodes. Only meta changes it
+ * (replication/meta/backup/inventory.c). It is empty below FEATURE_INVENTORY. See docs/internals/restore.md. Pure. */
 #ifndef DOMICILE_POLICY_MAP_INVENTORY_H
 #define DOMICILE_POLICY_MAP_INVENTORY_H
 
@@ -27,7 +27,7 @@ struct inherited_policy {
 	bool begun;	  /* It is unrestored, but a restore of all its keys has begun to write. */
 	bool awaited;	  /* With `unrestored`: `cluster restore` means to bring it back. See awaited.h. */
 	bool is_home;	  /* A subject binding of an ancestor had it among its homes. */
-	uint8_t cluster[LINEAGE_ID_SIZE]; /* The ancestor whose backups have those keys. */
+	uint8_t cluster[LINEAGE_ID_SIZE]; /* The ancestor whose backups have those keys, or this cluster. */
 	/* Level 5. A successor inherits neither. */
 	bool unfilled; /* With `awaited`: the policy does not serve. See policy/restore/unfilled.h. */
 	bool given_up; /* Without `unrestored`: the operator has given up its keys. */

@@ -39,7 +39,7 @@ struct restore_table *restore_table_init(void *memory, const struct map_limits *
 void restore_table_clear(struct restore_table *table)
 {
 	table->count = table->task_count = table->claim_count = table->drill_count = 0;
-	table->is_drill = table->awaits_restore = table->all_unfilled = false;
+	table->is_drill = table->awaits_restore = table->all_unfilled = table->has_lost_policy = false;
 }
 
 void restore_table_copy(const struct restore_table *table, struct restore_table *to)
@@ -48,6 +48,7 @@ void restore_table_copy(const struct restore_table *table, struct restore_table 
 	to->is_drill = table->is_drill;
 	to->awaits_restore = table->awaits_restore;
 	to->all_unfilled = table->all_unfilled;
+	to->has_lost_policy = table->has_lost_policy;
 	to->claim_count = table->claim_count;
 	memcpy(to->claims, table->claims, sizeof(to->claims));
 	to->drill_count = table->drill_count <= to->drill_max ? table->drill_count : 0;
@@ -135,14 +136,19 @@ static void drills_codec(struct codec codec, struct restore_table *table, struct
 	map_end_piece(codec, cutter);
 }
 
+static bool has_state(const struct restore_table *table, uint8_t level)
+{
+	return (level >= FEATURE_CLUSTER_RESTORE && (table->is_drill || table->awaits_restore)) ||
+	       (level >= FEATURE_UNFILLED && table->has_lost_policy);
+}
+
 void restore_table_codec(struct codec codec, struct restore_table *table, uint8_t level, struct map_cutter *cutter)
 {
 	if (codec.in)
 		restore_table_clear(table);
 	uint32_t count = table->count;
-	const bool has_state = level >= FEATURE_CLUSTER_RESTORE && (table->is_drill || table->awaits_restore);
-	uint8_t head =
-		(uint8_t)(table->claim_count | (has_state ? HAS_STATE : 0) | (table->drill_count > 0 ? HAS_DRILLS : 0));
+	uint8_t head = (uint8_t)(table->claim_count | (has_state(table, level) ? HAS_STATE : 0) |
+				 (table->drill_count > 0 ? HAS_DRILLS : 0));
 	bool fits = true;
 
 	map_end_piece(codec, cutter);
@@ -151,11 +157,12 @@ void restore_table_codec(struct codec codec, struct restore_table *table, uint8_
 	CODEC_SET(codec, table->claim_count, codec_failed(codec) ? 0 : head % HAS_STATE);
 	if (head & HAS_STATE) {
 		if (level >= FEATURE_UNFILLED)
-			CODEC_FLAGS(codec, &table->is_drill, &table->awaits_restore, &table->all_unfilled);
+			CODEC_FLAGS(codec, &table->is_drill, &table->awaits_restore, &table->all_unfilled,
+				&table->has_lost_policy);
 		else
 			CODEC_FLAGS(codec, &table->is_drill, &table->awaits_restore);
 		CODEC_CHECK(codec, !table->all_unfilled || table->awaits_restore);
-		CODEC_CHECK(codec, level >= FEATURE_CLUSTER_RESTORE && (table->is_drill || table->awaits_restore));
+		CODEC_CHECK(codec, has_state(table, level));
 	}
 	for (uint32_t i = 0; i < table->claim_count; i++) {
 		codec_u64(codec, &table->claims[i].target);
@@ -178,7 +185,7 @@ uint64_t restore_table_digest(const struct restore_table *table)
 	uint64_t digest = hash64(bytes_of(table->claims, table->claim_count * sizeof(*table->claims)));
 	struct packer packer;
 
-	digest += table->is_drill + 2U * table->awaits_restore + 4U * table->all_unfilled;
+	digest += table->is_drill + 2U * table->awaits_restore + 4U * table->all_unfilled + 8U * table->has_lost_policy;
 	for (uint32_t i = 0; i < table->drill_count; i++)
 		digest = hash64_seeded(bytes_of(&table->drills[i], sizeof(table->drills[i])), digest);
 	for (const struct restore_record *record = table->records; record < table->records + table->count; record++) {

@@ -69,6 +69,8 @@ struct restore_table {
 	/* Level 5, with `awaits_restore`: `cluster restore` has read no backup yet, so any policy may lack keys. See
 	 * policy/restore/unfilled.h. */
 	bool all_unfilled;
+	/* Level 5: the cluster has lost a policy of its own, so its map has an inventory even without ancestors. */
+	bool has_lost_policy;
 };
 
 /* For map.c. A map whose limits have no room for all restores gets none, which is no error: such maps only route. */

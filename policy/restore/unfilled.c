@@ -48,6 +48,21 @@ bool policy_is_given_up(const struct cluster_map *map, const char *name)
 	return policy != NULL && policy->given_up;
 }
 
+bool policy_is_lost(const struct cluster_map *map, const char *name)
+{
+	const struct inherited_policy *policy = inventory_policy_by_name(map, name);
+
+	return policy != NULL && policy->unrestored && memcmp(policy->cluster, map->cluster, sizeof(map->cluster)) == 0;
+}
+
+bool map_has_lost_policy(const struct cluster_map *map)
+{
+	for (uint32_t i = 0; i < map->inventory->policy_count; i++)
+		if (policy_is_lost(map, map->inventory->policies[i].name))
+			return true;
+	return false;
+}
+
 const char *unfilled_fix(const struct cluster_map *map)
 {
 	return map->restores->all_unfilled

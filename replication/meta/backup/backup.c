@@ -397,7 +397,8 @@ static bool apply_backup(
 
 	(void)changed;
 	if (!backup_change_unwrap(change, &backup) ||
-		(needs_inventory(&backup) && !map_feature(map, FEATURE_INVENTORY)))
+		(needs_inventory(&backup) && !map_feature(map, FEATURE_INVENTORY)) ||
+		(backup.action == BACKUP_MARK_LOST_POLICY && !map_feature(map, FEATURE_UNFILLED)))
 		return refuse_malformed(result);
 	switch ((enum backup_action)backup.action) {
 	case BACKUP_ADD_TARGET:
@@ -424,6 +425,8 @@ static bool apply_backup(
 		return meta_removed_release_records(map, &backup.release_records, change->dry_run, result);
 	case BACKUP_GIVE_UP_POLICY:
 		return meta_inventory_give_up_policy(map, &backup.give_up_policy, change->dry_run, result);
+	case BACKUP_MARK_LOST_POLICY:
+		return meta_inventory_mark_lost_policy(map, &backup.mark_lost_policy, change->dry_run, result);
 	case BACKUP_EXPECT_RESTORE:
 	case BACKUP_BEGIN_DRILL:
 	case BACKUP_START_AFRESH:

@@ -4,7 +4,11 @@
 #include <string.h>
 
 #include "policy/backup/need.h"
+#include "policy/map/reach.h"
 #include "policy/map/restore_table.h"
+#include "policy/map/subject_binding.h"
+#include "policy/restore/unfilled.h"
+#include "replication/meta/backup/removed.h"
 #include "replication/meta/meta_internal.h"
 #include "replication/meta/restore/restore.h"
 
@@ -254,6 +258,77 @@ void meta_inventory_adopt(struct cluster_map *map, const struct inheritance *inh
 	map->restores->all_unfilled &= map->lineage.count == 0;
 }
 
+/* --- policies that the cluster has lost itself -------------------------------------------------------------- */
+
+/* The number of the policy's shards that have a member on a lost node. Sets *total to the number of those with keys. */
+static uint32_t count_shards_on_lost_nodes(const struct cluster_map *map, const struct policy *policy, uint32_t *total)
+{
+	uint32_t count, found = 0;
+	const struct map_shard *shards = map_shards_of(map, policy->id, &count);
+
+	*total = 0;
+	for (uint32_t i = 0; i < count; i++) {
+		bool is_on_lost_node = false;
+
+		if (map_shard_empty(&shards[i]))
+			continue;
+		for (unsigned j = 0; j < shards[i].replica_count; j++)
+			is_on_lost_node |= map_node_lost(map, shards[i].replicas[j].node);
+		found += is_on_lost_node;
+		(*total)++;
+	}
+	return found;
+}
+
+/* Only a survey of the nodes shows that no copy has survived, so meta checks no more than that this is possible. */
+bool meta_inventory_mark_lost_policy(struct cluster_map *map, const struct backup_mark_lost_policy *request,
+	bool dry_run, struct meta_result *result)
+{
+	const char *name = request->name;
+	const struct policy *lost = map_policy_by_name(map, name);
+	struct inherited_policy *entry = find_policy(map, name);
+	uint32_t shards;
+
+	if (lost == NULL)
+		return meta_refuse(result, STATUS_NOT_FOUND, 0, TEXTS("there is no policy ", name),
+			TEXTS("see `domctl policy list`"));
+	if (count_shards_on_lost_nodes(map, lost, &shards) < shards || shards == 0)
+		return meta_refuse(result, STATUS_CONFLICT, 0,
+			TEXTS("policy ", name, " has not lost the nodes of all its shards"),
+			TEXTS("see `domctl doctor`"));
+	if (entry == NULL && map->inventory->policy_count == map->inventory->policy_max)
+		return meta_refuse(result, STATUS_TOO_LARGE, 0,
+			TEXTS("the cluster already tracks ", meta_number(map->inventory->policy_max).text,
+				" missing policies, which is the limit"),
+			TEXTS("restore or give up what `domctl status` lists as missing"));
+	if (!meta_restore_check_unused(map, NULL, name, result))
+		return false;
+	if (dry_run)
+		return true;
+	if (entry == NULL)
+		entry = add_policy(map, name, inventory_holders_of(map, name));
+	if (!entry->unfilled) /* Otherwise it has never served, and still lacks the same cluster's keys. */
+		memcpy(entry->cluster, map->cluster, sizeof(entry->cluster));
+	entry->unrestored = entry->awaited = entry->unfilled = true;
+	entry->begun = entry->given_up = false;
+	entry->is_home |= map_is_subject_home(map, lost->id);
+	map->restores->has_lost_policy = true;
+	meta_removed_lose_records(map, lost->id);
+	return true;
+}
+
+/* `cluster restore` would find the shards lost, and mark the policy again. A closed policy never gets new shards. */
+static bool check_has_new_shards(const struct cluster_map *map, const char *name, struct meta_result *result)
+{
+	const struct policy *policy = map_policy_by_name(map, name);
+	uint32_t shards;
+
+	return policy == NULL || !policy_is_lost(map, name) || policy_is_closed(map, policy) ||
+	       count_shards_on_lost_nodes(map, policy, &shards) == 0 ||
+	       meta_refuse(result, STATUS_CONFLICT, 0, TEXTS("the shards of policy ", name, " are on lost nodes"),
+		       TEXTS("first start new nodes for it, and run `domctl cluster restore` again"));
+}
+
 /* --- shrinking ---------------------------------------------------------------------------------------------- */
 
 void meta_inventory_remove_target(struct cluster_map *map, const struct absent_target *target)
@@ -285,7 +360,7 @@ bool meta_inventory_give_up_policy(
 	if (!inventory_policy_is_unrestored(map, name))
 		return meta_refuse(result, STATUS_NOT_FOUND, 0, TEXTS("no policy ", name, " is waiting to be restored"),
 			TEXTS("`domctl status` lists those that are"));
-	if (!meta_restore_check_unused(map, NULL, name, result))
+	if (!meta_restore_check_unused(map, NULL, name, result) || !check_has_new_shards(map, name, result))
 		return false;
 	if (!dry_run)
 		meta_restore_release_policy(map, name, false);
@@ -354,7 +429,9 @@ void meta_inventory_assert_invariants(const struct cluster_map *map)
 {
 	const struct inventory *inventory = map->inventory;
 
-	assert(inventory_is_empty(map) || (map_feature(map, FEATURE_INVENTORY) && map->lineage.count > 0));
+	assert(inventory_is_empty(map) || map->restores->has_lost_policy ||
+		(map_feature(map, FEATURE_INVENTORY) && map->lineage.count > 0));
+	assert(!map->restores->has_lost_policy || map_feature(map, FEATURE_UNFILLED));
 	for (uint32_t i = 0; i < inventory->target_count; i++)
 		assert(inventory_target_like(map, &inventory->targets[i]) == &inventory->targets[i]);
 	for (uint32_t i = 0; i < inventory->policy_count; i++) {

@@ -13,6 +13,8 @@ bool meta_inventory_check_room(
 void meta_inventory_adopt(struct cluster_map *map, const struct inheritance *inheritance, bool was_ancestor);
 /* `cluster restore` means to bring back every unrestored policy. From level 5 on they are unfilled. */
 void meta_inventory_await_all(struct cluster_map *map);
+bool meta_inventory_mark_lost_policy(struct cluster_map *map, const struct backup_mark_lost_policy *request,
+	bool dry_run, struct meta_result *result);
 
 void meta_inventory_remove_target(struct cluster_map *map, const struct absent_target *target);
 void meta_inventory_target_attached(struct cluster_map *map, const struct backup_target *target);

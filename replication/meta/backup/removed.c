@@ -3,6 +3,7 @@
 
 #include <string.h>
 
+#include "policy/map/subject_binding.h"
 #include "replication/meta/backup/backup.h"
 #include "replication/meta/meta_internal.h"
 
@@ -169,6 +170,16 @@ void meta_removed_adopt(struct cluster_map *map, const struct removed_targets *i
 		raise_to(&entry->lost_us, at->removed_us);
 		raise_to(&entry->lost_us, at->lost_us);
 	}
+}
+
+/* A home keeps the records of its subjects for the targets of every other home too. */
+void meta_removed_lose_records(struct cluster_map *map, uint64_t policy)
+{
+	struct removed_targets *removed = &map->inventory->removed;
+
+	for (struct removed_target *at = removed->at; at < removed->at + removed->count; at++)
+		if (at->incomplete || removed_target_may_hold(at, policy) || map_is_subject_home(map, policy))
+			raise_to(&at->lost_us, at->removed_us);
 }
 
 void meta_removed_follow_keys(struct cluster_map *map, const bool changed[BACKUP_POLICY_SLOTS])

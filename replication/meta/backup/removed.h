@@ -23,6 +23,8 @@ bool meta_removed_release_records(
 	struct cluster_map *map, const struct backup_release_records *step, bool dry_run, struct meta_result *result);
 /* Takes over a predecessor's list. The records that its shards kept for those targets may be in no backup. */
 void meta_removed_adopt(struct cluster_map *map, const struct removed_targets *inherited);
+/* The policy's shards are lost, and with them the erasure records that they kept for removed targets. */
+void meta_removed_lose_records(struct cluster_map *map, uint64_t policy);
 /* After a change in which the policies in `changed` may have exchanged keys. */
 void meta_removed_follow_keys(struct cluster_map *map, const bool changed[BACKUP_POLICY_SLOTS]);
 

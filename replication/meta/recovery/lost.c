@@ -54,12 +54,14 @@ static bool note_recovered_home(struct cluster_map *map, uint64_t shard_id)
 	return true;
 }
 
-/* Marks the nodes in `away` as lost, and aborts the key moves that depend on the shard's log. */
+/* Marks the nodes in `away` as lost, and aborts the key moves that depend on the shard's log. From level 5 on,
+ * shard 0 stands for none. */
 static bool apply_shard_recover(
 	struct cluster_map *map, const struct change *change, struct meta_result *result, bool *changed)
 {
 	struct map_node *marked[MAP_NODES_MAX];
-	if (map_shard_find(map, change->recovered_shard) == NULL)
+	const bool only_fences = change->recovered_shard == 0 && map_feature(map, FEATURE_UNFILLED);
+	if (!only_fences && map_shard_find(map, change->recovered_shard) == NULL)
 		return meta_refuse(result, STATUS_NOT_FOUND, 0,
 			TEXTS("there is no shard ", meta_number(change->recovered_shard).text),
 			TEXTS("see `domctl shard list`"));
@@ -70,7 +72,7 @@ static bool apply_shard_recover(
 			marked[i]->lost = false;
 		return allowed;
 	}
-	const bool is_home = note_recovered_home(map, change->recovered_shard);
+	const bool is_home = !only_fences && note_recovered_home(map, change->recovered_shard);
 	*changed = abort_moves(map, change->recovered_shard, change->now_us) || is_home || count > 0;
 	if (count > 0)
 		meta_replace_lost(map, marked[0]->id, change->now_us);

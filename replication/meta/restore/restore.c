@@ -119,10 +119,13 @@ static void settle_record(struct restore_table *table, struct restore_record *re
 }
 
 /* IV4: a later cluster that has not restored the policy has backups of it without those keys. */
-static bool has_keys_of(const struct lineage *lineage, const uint8_t *source, const struct inherited_policy *policy)
+static bool has_keys_of(const struct cluster_map *map, const uint8_t *source, const struct inherited_policy *policy)
 {
-	const struct ancestor *used = lineage_find(lineage, source), *wanted = lineage_find(lineage, policy->cluster);
+	const struct ancestor *used = lineage_find(&map->lineage, source);
+	const struct ancestor *wanted = lineage_find(&map->lineage, policy->cluster);
 
+	if (memcmp(source, map->cluster, sizeof(map->cluster)) == 0)
+		return memcmp(policy->cluster, map->cluster, sizeof(map->cluster)) == 0;
 	return used != NULL && (wanted == NULL || used <= wanted);
 }
 
@@ -160,7 +163,7 @@ static void note_in_inventory(
 	const struct inherited_policy *found = inventory_policy_by_name(map, part->source.policy);
 
 	if (found == NULL || record->request.mode != RESTORE_WRITE || record->request.selection.scope != RESTORE_ALL ||
-		!has_keys_of(&map->lineage, part->source.cluster, found))
+		!has_keys_of(map, part->source.cluster, found))
 		return;
 	struct inherited_policy *policy = &map->inventory->policies[found - map->inventory->policies];
 

@@ -388,6 +388,10 @@ static void test_map_with_inventory(void **state)
 		{ .name = "q", .given_up = true });
 	map->restores->awaits_restore = map->restores->all_unfilled = true;
 	golden_check("map-with-unfilled-policy", &map_block_format, &block, false);
+	map->lineage.count = 0;
+	map->restores->awaits_restore = map->restores->all_unfilled = false;
+	map->restores->has_lost_policy = true;
+	golden_check("map-with-lost-policy", &map_block_format, &block, false);
 }
 
 static void test_map_with_forgotten_rebinds(void **state)
@@ -679,6 +683,7 @@ static void test_backup_records(void **state)
 	GOLDEN("note-search", backup_change, .action = BACKUP_NOTE_SEARCH,
 		.note_search = { .history = "history", .began_epoch = 11 });
 	GOLDEN("give-up-policy", backup_change, .action = BACKUP_GIVE_UP_POLICY, .give_up_policy.name = "p");
+	GOLDEN("mark-lost-policy", backup_change, .action = BACKUP_MARK_LOST_POLICY, .mark_lost_policy.name = "p");
 	GOLDEN("forget-target", backup_change, .action = BACKUP_FORGET_TARGET, .forget_target.name = "t");
 	GOLDEN("rotate-key", backup_change, .action = BACKUP_ROTATE_KEY);
 	GOLDEN("backup-report", backup_report, 11, 12, 13, 14, 15, true, false, 16, 17, 18, 19, true, "error");

@@ -98,7 +98,9 @@ static void restore_step(struct restore_change restore)
 static struct restore_change begin_restore(const char *policy, const struct cluster_map *from, uint8_t scope)
 {
 	static uint64_t id;
-	const uint64_t nodes[] = { map_node_by_place(map, strcmp(policy, "us") == 0 ? "n8" : "n4")->id, 0 };
+	const uint64_t nodes[] = {
+		strcmp(policy, "us") == 0 ? map->nodes[map->node_count - 1].id : map_node_by_place(map, "n4")->id, 0
+	};
 	struct restore_task task = task_of(policy, "eu", nodes);
 
 	memcpy(task.source.cluster, from->cluster, sizeof(from->cluster));
@@ -1274,6 +1276,86 @@ static void test_level_4_sees_an_unfilled_policy_as_unrestored(void **state)
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
+/* --- policies that the cluster has lost itself -------------------------------------------------------------- */
+
+static struct meta_result mark_lost(const char *policy)
+{
+	struct backup_change change = { .action = BACKUP_MARK_LOST_POLICY };
+
+	snprintf(change.mark_lost_policy.name, sizeof(change.mark_lost_policy.name), "%s", policy);
+	return submit(map, change);
+}
+
+static struct meta_result fence_nodes_of(const char *policy)
+{
+	struct change change = { .kind = CHANGE_SHARD_RECOVER };
+	uint32_t count;
+	const struct map_shard *shards = map_shards_of(map, map_policy_by_name(map, policy)->id, &count);
+
+	for (uint32_t i = 0; i < count; i++)
+		change.away[change.away_count++] = shards[i].replicas[0].node;
+	return apply(map, &change);
+}
+
+static void back_up_own_policies(void)
+{
+	map->feature_level = FEATURE_UNFILLED;
+	accept(map, adding_store("us", "us/us-east-1", US_STORE));
+	create_policy(map, "eu");
+	create_policy(map, "us");
+	create(map, "");
+	complete(map);
+}
+
+static void test_a_lost_policy_is_unfilled_until_its_own_backup_is_restored(void **state)
+{
+	(void)state;
+	back_up_own_policies();
+	assert_refused(mark_lost("us"), STATUS_CONFLICT, "has not lost the nodes");
+	assert_refused(mark_lost("none"), STATUS_NOT_FOUND, "no policy none");
+	assert_int_equal(fence_nodes_of("us").status, STATUS_OK);
+	assert_int_equal(mark_lost("us").status, STATUS_OK);
+	map = reopened(map);
+	assert_int_equal(map->lineage.count, 0);
+	assert_true(policy_is_lost(map, "us") && policy_is_unfilled(map, "us"));
+	assert_false(policy_is_unfilled(map, "eu"));
+	assert_int_equal(
+		backup_stream_find(&map->backup, map_policy_by_name(map, "us")->id, target_id(map, "us"))->id, 0);
+	assert_refused(back_up("us"), STATUS_CONFLICT, "policy us is not restored yet");
+	assert_refused(
+		submit(map, (struct backup_change){ .action = BACKUP_GIVE_UP_POLICY, .give_up_policy.name = "us" }),
+		STATUS_CONFLICT, "are on lost nodes");
+	add_node(map, "us/us-east-1/c/n9");
+	restore("us", lost); /* A stranger's backup. */
+	assert_true(policy_is_unfilled(map, "us"));
+	restore("us", map);
+	assert_true(inventory_is_empty(map));
+}
+
+static void test_a_lost_policy_takes_its_erasure_records_along(void **state)
+{
+	(void)state;
+	back_up_own_policies();
+	const struct backup_target us = *backup_target_by_name(&map->backup, "us");
+	const struct backup_target eu = *backup_target_by_name(&map->backup, "eu");
+
+	accept(map, naming(BACKUP_REMOVE_TARGET, "us"));
+	accept(map, naming(BACKUP_REMOVE_TARGET, "eu"));
+	assert_int_equal(fence_nodes_of("us").status, STATUS_OK);
+	assert_false(removed_target_lost_erasures(&map->inventory->removed, &us, 0));
+	assert_int_equal(mark_lost("us").status, STATUS_OK);
+	assert_true(removed_target_lost_erasures(&map->inventory->removed, &us, 0));
+	assert_false(removed_target_lost_erasures(&map->inventory->removed, &eu, 0));
+}
+
+static void test_level_4_cannot_lose_a_policy(void **state)
+{
+	(void)state;
+	create_policy(map, "eu");
+	assert_refused(fence_nodes_of("eu"), STATUS_NOT_FOUND, "no shard 0");
+	assert_refused(mark_lost("eu"), STATUS_INVALID, "malformed");
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -1338,6 +1420,9 @@ int main(void)
 		TEST(test_a_policy_stays_unfilled_if_it_is_created_again),
 		TEST(test_a_policy_is_given_up_until_it_is_restored),
 		TEST(test_level_4_sees_an_unfilled_policy_as_unrestored),
+		TEST(test_a_lost_policy_is_unfilled_until_its_own_backup_is_restored),
+		TEST(test_a_lost_policy_takes_its_erasure_records_along),
+		TEST(test_level_4_cannot_lose_a_policy),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
