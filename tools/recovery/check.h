@@ -55,7 +55,9 @@ struct check {
 	struct recovery_io io;
 	uint64_t ticket; /* Random. */
 	bool repairs;
-	bool only_recovered;	/* Skips the rows and subjects that no recovered shard has a part in. */
+	bool only_recovered; /* Skips the rows and subjects that no recovered shard has a part in. */
+	/* Keeps the subjects that an unfilled home lacks and that a restore could not create, since they have moved. */
+	bool prepares_restore;
 	uint32_t keeps, erases; /* The operator's choices for undecided findings: bits by enum finding_kind. */
 
 	/* The result. */

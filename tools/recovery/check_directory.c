@@ -5,6 +5,7 @@
 
 #include "base/array.h"
 #include "replication/group/hlc.h"
+#include "policy/restore/unfilled.h"
 #include "tools/recovery/check_pass.h"
 
 _Static_assert((int)SUBJECT_HOMES_MAX <= (int)RECONCILE_HOMES_MAX, "a verdict has room for every home");
@@ -173,6 +174,15 @@ static struct shard_loss directory_loss(const struct cluster_map *map, const str
 	return loss;
 }
 
+/* Whether the check prepares this home for its restore. */
+static bool is_prepared(const struct check *check, uint64_t home)
+{
+	const struct policy *policy = map_policy_find(check->map, home);
+
+	return check->prepares_restore && policy != NULL && !check_lacks_shards(check, home) &&
+	       policy_is_unfilled(check->map, policy->name);
+}
+
 /* False if one of the subject's shards was not read, or if it may belong to a home without shards. */
 static bool gather(struct merge *merge, const struct listed_row *listed, size_t count)
 {
@@ -209,13 +219,15 @@ static bool gather(struct merge *merge, const struct listed_row *listed, size_t 
 		if (row->type == SUBJECT_ROW_ENTRY) {
 			rows->entry_version = row->version;
 			rows->entry = row->entry;
-			read = read && !check_lacks_subjects(merge->check, row->entry.home);
+			read = read && (!check_lacks_subjects(merge->check, row->entry.home) ||
+					       is_prepared(merge->check, row->entry.home));
 		} else if (row->type == SUBJECT_ROW_MARKER) {
 			home->marker_version = row->version;
 			home->marker = row->marker;
 			home->excluded = row->erased;
-			read = read && (row->marker.state == SUBJECT_OPEN ||
-					       !check_lacks_subjects(merge->check, row->marker.peer));
+			read = read &&
+			       (row->marker.state == SUBJECT_OPEN || is_prepared(merge->check, row->marker.peer) ||
+				       !check_lacks_subjects(merge->check, row->marker.peer));
 		} else {
 			home->job_version = row->version;
 		}
@@ -251,7 +263,8 @@ static void choose_repair(const struct merge *merge, const struct subject_verdic
 {
 	if (finding->certain)
 		finding->repair = verdict->safe;
-	else if (merge->check->keeps >> finding->kind & 1)
+	else if (merge->check->keeps >> finding->kind & 1 ||
+		 (finding->kind == FINDING_SUBJECT_MISSING && is_prepared(merge->check, finding->policy)))
 		finding->repair = verdict->keep;
 	else if (merge->check->erases >> finding->kind & 1)
 		finding->repair = verdict->erase;

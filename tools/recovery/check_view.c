@@ -144,7 +144,8 @@ json_t *check_view_new(const struct check *check)
 
 /* --- text --- */
 
-int check_fail_if_early(const struct invocation *invocation, const struct check *check, const char *what)
+int check_fail_if_early(
+	const struct invocation *invocation, const struct check *check, const char *what, const char *fix)
 {
 	uint64_t until_us = 0;
 
@@ -153,7 +154,8 @@ int check_fail_if_early(const struct invocation *invocation, const struct check 
 	if (until_us == 0)
 		return EXIT_OK;
 	json_t *until = json_time_us(until_us);
-	const int code = fail(invocation, "DOM-S021", what, "run `domctl cluster check --repair` after that time",
+	const int code = fail(invocation, "DOM-S021", what,
+		fix != NULL ? fix : "run `domctl cluster check --repair` after that time",
 		"a directory that has started empty stays suspended until %s, since clients can still write subjects "
 		"that only it knew",
 		json_string_value(until));

@@ -90,3 +90,13 @@ struct check cluster_check_new(struct cluster *cluster)
 		abort();
 	return check;
 }
+
+int recovery_fail(const struct invocation *invocation, const struct recovery *recovery, const char *what)
+{
+	const char *code = "DOM-P005";
+	if (recovery->status == STATUS_QUORUM_UNAVAILABLE)
+		code = "DOM-Q001";
+	else if (recovery->status == STATUS_TIMED_OUT)
+		code = "DOM-Q003";
+	return fail(invocation, code, what, recovery->fix, "%s", recovery->why);
+}

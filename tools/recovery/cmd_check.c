@@ -91,7 +91,7 @@ static int report(
 			"do what the result says for each shard", "%s", outage);
 	if (check_is_complete(check))
 		return EXIT_OK;
-	const int code = check_fail_if_early(invocation, check, incomplete);
+	const int code = check_fail_if_early(invocation, check, incomplete, NULL);
 	if (code != EXIT_OK)
 		return code;
 	return fail(invocation, "DOM-S021", incomplete,

@@ -10,16 +10,6 @@
 #include "tools/recovery/consent.h"
 #include "tools/recovery/plan_view.h"
 
-static int report_failure(const struct invocation *invocation, const struct recovery *recovery, const char *what)
-{
-	const char *code = "DOM-P005";
-	if (recovery->status == STATUS_QUORUM_UNAVAILABLE)
-		code = "DOM-Q001";
-	else if (recovery->status == STATUS_TIMED_OUT)
-		code = "DOM-Q003";
-	return fail(invocation, code, what, recovery->fix, "%s", recovery->why);
-}
-
 static int check_confirmation(const struct invocation *invocation, const struct recovery *recovery, const char *name)
 {
 	const struct consent given = { .name = invocation->confirm,
@@ -79,7 +69,7 @@ static int report_reconciliation(
 	if (check_missed_target(check, recovery))
 		return fail(invocation, "DOM-S021", what, "run `domctl cluster check --repair`",
 			"a recovered shard did not answer the check");
-	const int code = check_fail_if_early(invocation, check, what);
+	const int code = check_fail_if_early(invocation, check, what, NULL);
 	if (code != EXIT_OK)
 		return code;
 	if (check_has_suspended_shard(check))
@@ -132,7 +122,7 @@ static int show_and_run(
 	const bool recovers_signed_meta =
 		invocation->command->run == run_cluster_recover && signed_rules_required(&recovery->map->signed_rules);
 	if (runs && !recovery_run(recovery))
-		code = report_failure(invocation, recovery, "the recovery did not finish");
+		code = recovery_fail(invocation, recovery, "the recovery did not finish");
 	wait_end(&cluster->wait);
 	if (runs && code == EXIT_OK) {
 		plan_view_finish(view, recovery);
@@ -191,7 +181,7 @@ static int recover(const struct invocation *invocation, uint64_t scope, const ch
 		cluster_start_clock(&cluster, invocation);
 		if (!may_resume(invocation, &recovery, scope, shard_name) ||
 			!resume(invocation, &cluster, &recovery, &code))
-			code = report_failure(invocation, &recovery, "the recovery is refused");
+			code = recovery_fail(invocation, &recovery, "the recovery is refused");
 	} else {
 		cluster_start_clock(&cluster, invocation);
 		code = show_and_run(

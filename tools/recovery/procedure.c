@@ -8,8 +8,10 @@
 #include <string.h>
 
 #include "base/resolve.h"
+#include "policy/backup/need.h"
 #include "policy/map/subject.h"
 #include "policy/map/subject_binding.h"
+#include "policy/restore/unfilled.h"
 
 static const char NO_COPY_FIX[] = "start a node that has a copy; or pass --start-empty, and then restore a backup";
 static const char RUN_AGAIN[] = "run the command again; it continues an interrupted recovery";
@@ -90,7 +92,7 @@ static bool fetch_map(struct recovery *recovery, uint64_t epoch)
 }
 
 /* A newer map may name more nodes, which are then asked too. */
-static bool survey_cluster(struct recovery *recovery)
+bool recovery_survey(struct recovery *recovery)
 {
 	struct node_set asked = { 0 };
 	for (;;) {
@@ -160,11 +162,32 @@ static bool needs_its_rows(const struct cluster_map *map, uint64_t group)
 	return false;
 }
 
+static bool has_running_voter(const struct recovery *recovery, const struct map_shard *shard)
+{
+	for (unsigned i = 0; i < shard->wanted_count; i++) {
+		if (shard->wanted[i].role == ROLE_VOTER &&
+			survey_node_of(&recovery->survey, shard->wanted[i].node) != NULL)
+			return true;
+	}
+	return false;
+}
+
+/* An unfilled policy refuses clients, and a directory that starts empty is suspended. */
+static bool may_start_unseen(const struct recovery *recovery, const struct group_plan *plan)
+{
+	const struct cluster_map *map = recovery->map;
+	const struct map_shard *shard = map_shard_find(map, plan->group);
+	return plan->lost.count > 0 && has_running_voter(recovery, shard) &&
+	       (backup_need_of(map, shard->policy) != BACKUP_NEED_KEYS ||
+		       policy_is_unfilled(map, map_policy_find(map, shard->policy)->name));
+}
+
 /* Q12: a shard starts empty only on request, and only if it has no usable copy. */
 static bool may_start_empty(const struct recovery *recovery, const struct group_plan *plan)
 {
 	return recovery->starts_empty && plan->verdict == GROUP_HAS_NO_COPY && plan->group != META_GROUP &&
-	       !needs_its_rows(recovery->map, plan->group);
+	       !needs_its_rows(recovery->map, plan->group) &&
+	       (!recovery->spares_served_keys || may_start_unseen(recovery, plan));
 }
 
 static const char *no_copy_fix(const struct recovery *recovery, uint64_t group)
@@ -303,7 +326,7 @@ static bool blame_dns(struct recovery *recovery)
 
 bool recovery_plan(struct recovery *recovery, uint64_t scope)
 {
-	if (!survey_cluster(recovery))
+	if (!recovery_survey(recovery))
 		return false;
 	recovery->targets = calloc(recovery->map->shard_count + 1, sizeof(*recovery->targets));
 	if (recovery->targets == NULL)
@@ -365,19 +388,23 @@ static bool confirms_alias_hints(const struct cluster_map *map, uint64_t group)
 enum recorded_targets { ALL_TARGETS, ONLY_HOMES };
 
 /* From here on the decision stands, even if this process ends. */
-static bool record_in_meta(struct recovery *recovery, enum recorded_targets which)
+static bool record_loss(struct recovery *recovery, uint64_t shard)
 {
-	struct change change = { .kind = CHANGE_SHARD_RECOVER };
+	struct change change = { .kind = CHANGE_SHARD_RECOVER, .recovered_shard = shard };
 	char why[RECOVERY_TEXT_MAX];
 	for (unsigned i = 0; i < recovery->lost.count && i < MAP_NODES_MAX; i++)
 		change.away[change.away_count++] = recovery->lost.ids[i];
+	const enum status status = recovery->io.change(recovery->io.arg, &change, why);
+	return status == STATUS_OK || fail_with(recovery, status, RUN_AGAIN, "%s", why);
+}
+
+static bool record_in_meta(struct recovery *recovery, enum recorded_targets which)
+{
 	for (size_t i = 0; i < recovery->target_count; i++) {
-		change.recovered_shard = recovery->targets[i].group;
-		if (which == ONLY_HOMES && !confirms_alias_hints(recovery->map, change.recovered_shard))
-			continue;
-		const enum status status = recovery->io.change(recovery->io.arg, &change, why);
-		if (status != STATUS_OK)
-			return fail_with(recovery, status, RUN_AGAIN, "%s", why);
+		const uint64_t shard = recovery->targets[i].group;
+		if ((which == ALL_TARGETS || confirms_alias_hints(recovery->map, shard)) &&
+			!record_loss(recovery, shard))
+			return false;
 	}
 	return true;
 }
@@ -491,16 +518,6 @@ static bool replay_meta(struct recovery *recovery)
 			return false;
 	}
 	return survey_again(recovery);
-}
-
-static bool has_running_voter(const struct recovery *recovery, const struct map_shard *shard)
-{
-	for (unsigned i = 0; i < shard->wanted_count; i++) {
-		if (shard->wanted[i].role == ROLE_VOTER &&
-			survey_node_of(&recovery->survey, shard->wanted[i].node) != NULL)
-			return true;
-	}
-	return false;
 }
 
 /* Meta has placed the replicas of the lost nodes elsewhere, and their new nodes create them empty. */
@@ -636,6 +653,11 @@ bool recovery_run(struct recovery *recovery)
 	return (meta ? fence_lost_nodes(recovery) : record_and_fence(recovery)) && survey_again(recovery) &&
 	       end_leases(recovery) && (!meta || replay_meta(recovery)) && rebuild_targets(recovery) &&
 	       await_leaders(recovery);
+}
+
+bool recovery_fence(struct recovery *recovery)
+{
+	return check_lost_are_silent(recovery) && record_loss(recovery, 0) && fence_lost_nodes(recovery);
 }
 
 void recovery_free(struct recovery *recovery)

@@ -36,6 +36,9 @@ struct recovery_target {
 struct recovery {
 	struct recovery_io io;
 	bool starts_empty; /* Shards without a usable copy are targets too. */
+	/* With `starts_empty`: only those whose emptiness no client can see, and that have a running node to start on.
+	 */
+	bool spares_served_keys;
 	const struct cluster_map *map;
 	struct survey survey;
 	struct node_set unresolved; /* Not surveyed, because the lookup of their names failed. */
@@ -51,10 +54,14 @@ struct recovery {
 };
 
 /* Surveys the cluster and plans the recovery of `scope`: META_GROUP, a shard, or RECOVER_ALL_SHARDS. Changes nothing.
- * `recovery` must be zeroed except for `io` and `starts_empty`. On success there is at least one target. */
+ * `recovery` must be zeroed except for the fields above `map`. On success there is at least one target. */
 bool recovery_plan(struct recovery *recovery, uint64_t scope);
 /* Carries the plan out, and returns true once every target has a leader. */
 bool recovery_run(struct recovery *recovery);
+/* Only surveys the cluster. */
+bool recovery_survey(struct recovery *recovery);
+/* After a survey: marks the nodes in `lost` in meta and fences them, without rebuilding any group. Needs level 5. */
+bool recovery_fence(struct recovery *recovery);
 void recovery_free(struct recovery *recovery);
 
 #endif

@@ -20,6 +20,7 @@ FLAG(for_restore, "for-restore", 0, FLAG_SWITCH, NULL,
 	"add only the regions and backup targets; a restore brings the rest");
 FLAG(drill_targets, "read-only", 0, FLAG_SWITCH, NULL, "with --for-restore: add the targets as read-only, for a drill");
 FLAG(drill, "drill", 0, FLAG_SWITCH, NULL, "rehearse: add the targets as read-only, and mark the cluster as a drill");
+FLAG(lost_place, "lost", 0, FLAG_TEXT, "PLACE", "replace the lost nodes of this jurisdiction or place; repeatable");
 FLAG(predecessor, "history", 0, FLAG_TEXT, "ID", "restore this cluster, if several have used the targets");
 
 static const struct command cluster_commands[] = {
@@ -74,20 +75,25 @@ static const struct command cluster_commands[] = {
 		.argument_min = 2,
 		.argument_max = 2,
 		.complete = COMPLETE_FILE,
-		.summary = "form a cluster from empty nodes, and restore a lost cluster into it",
-		.detail = "Forms the cluster as `cluster up` does, adds the backup targets in FILE, and restores the\n"
-			  "last archived state with its rules and settings. It then compares the cluster with the\n"
-			  "targets, policies, bindings and feeds that the backups list.\n"
-			  "\n"
-			  "If nodes or targets are absent, it restores what it can and exits 15. A later run adds\n"
-			  "the rest, and does not touch the policies that are back. A policy whose restore stopped\n"
-			  "halfway needs --confirm CLUSTER, since that also brings back keys deleted in between.\n"
-			  "--yes approves a late target with the keys in DIR/operators. --timeout (default 2m)\n"
-			  "limits each wait for the nodes, but not the restore.",
+		.summary = "restore a lost cluster or jurisdiction onto empty nodes",
+		.detail =
+			"Forms the cluster as `cluster up` does, adds the backup targets in FILE, and restores the\n"
+			"last archived state with its rules and settings. It then compares the cluster with the\n"
+			"targets, policies, bindings and feeds that the backups list.\n"
+			"\n"
+			"If nodes or targets are absent, it restores what it can and exits 15. A later run adds\n"
+			"the rest, and does not touch the policies that are back. A policy whose restore stopped\n"
+			"halfway needs --confirm CLUSTER, since that also brings back keys deleted in between.\n"
+			"--yes approves a late target with the keys in DIR/operators. --timeout (default 2m)\n"
+			"limits each wait for the nodes, but not the restore.\n"
+			"\n"
+			"With --lost, the rest of the cluster has survived. It fences the members in PLACE that FILE\n"
+			"no longer lists, recovers meta and the shards that have a surviving copy, and restores the\n"
+			"other policies onto FILE's new nodes. That needs --confirm CLUSTER, and --dry-run shows\n"
+			"the plan. See docs/operations/disaster.md.",
 		.example = "domctl cluster restore cluster.yaml acme",
-		.flags = FLAGS(&flag_drill, &flag_predecessor),
+		.flags = FLAGS(&flag_drill, &flag_predecessor, &flag_lost_place),
 		.kind = "ClusterRestoreList",
-		.only_does = true,
 		.run = run_cluster_restore },
 	{ .noun = "cluster",
 		.verb = "init",

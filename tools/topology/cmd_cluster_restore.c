@@ -1,4 +1,5 @@
-/* `domctl cluster restore`: takes empty nodes to a serving cluster. See recovery.h. */
+/* `domctl cluster restore`: takes empty nodes to a serving cluster, or replaces the lost nodes of one. See recovery.h.
+ */
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -8,6 +9,7 @@
 #include "policy/backup/secrets.h"
 #include "policy/consent/approval.h"
 #include "policy/map/restore_table.h"
+#include "policy/restore/unfilled.h"
 #include "tools/backup/control.h"
 #include "tools/cli/whole_file.h"
 #include "tools/restore/placement.h"
@@ -92,7 +94,10 @@ static int check_cluster(const struct up *up)
 		return fail(&up->admin, "DOM-P005", "a drill needs a new cluster", fix,
 			"the cluster at %s is in use, and is no drill", up->admin.endpoint);
 	if (map->policy_count > 0 && map->lineage.count == 0 && !map->restores->awaits_restore)
-		return fail(&up->admin, "DOM-P005", "a restore of a whole cluster needs a new one", fix,
+		return fail(&up->admin, "DOM-P005", "a restore of a whole cluster needs a new one",
+			"give the file the addresses of nodes with empty data directories, or pass --lost PLACE if "
+			"only a "
+			"jurisdiction is lost",
 			"the cluster at %s has policies, and was not restored from another", up->admin.endpoint);
 	return EXIT_OK;
 }
@@ -194,16 +199,11 @@ static int prevent_second_cluster(const struct recovery *recovery)
 	return code;
 }
 
-static int form_cluster(struct recovery *recovery, struct cluster_file *file)
+static int form_cluster(struct recovery *recovery)
 {
 	struct up *up = &recovery->up;
-	int code = leave_out_absent_nodes(recovery, file);
+	int code = check_cluster(up);
 
-	up_restart_wait(up);
-	if (code == EXIT_OK)
-		code = up_connect(up);
-	if (code == EXIT_OK)
-		code = check_cluster(up);
 	if (code == EXIT_OK && !up->drill)
 		code = prevent_second_cluster(recovery);
 	up->installing = up->session.map == NULL; /* The members of an existing cluster may be down. */
@@ -227,8 +227,8 @@ static int form_cluster(struct recovery *recovery, struct cluster_file *file)
 
 /* --- targets ------------------------------------------------------------------------------------------------ */
 
-/* Only the nodes nearest to a target get its master key. Returns one of them if all are absent, or else NULL. */
-static const struct cluster_file_node *absent_user(const struct recovery *recovery, const struct backup_target *target)
+const struct cluster_file_node *recovery_absent_user(
+	const struct recovery *recovery, const struct backup_target *target)
 {
 	const struct cluster_file *file = &recovery->up.deployment->file;
 	uint32_t best = 0;
@@ -253,7 +253,7 @@ static uint32_t add_targets(struct recovery *recovery, uint32_t selected)
 		if ((selected >> i & 1) == 0)
 			continue;
 		const struct backup_target *target = &up->file->targets.at[i].target;
-		const struct cluster_file_node *absent = absent_user(recovery, target);
+		const struct cluster_file_node *absent = recovery_absent_user(recovery, target);
 
 		up->skipped_targets = ~(1U << i);
 		json_object_del(recovery->target_problems, target->name);
@@ -361,6 +361,42 @@ static int restore_and_report(struct recovery *recovery)
 	return recovery_report(recovery);
 }
 
+static int check_flags(const struct invocation *invocation)
+{
+	const bool in_place = flag_given(invocation, "lost");
+
+	if (invocation->dry_run && !in_place)
+		return fail(invocation, "DOM-U002", "this command supports --dry-run only with --lost",
+			"remove --dry-run, or rehearse with --drill",
+			"it cannot read a backup before it has formed a cluster");
+	if (in_place && (flag_given(invocation, "drill") || flag_given(invocation, "history")))
+		return fail(invocation, "DOM-U003", "--lost does not combine with --drill or --history",
+			"pass only one", "a cluster that has survived restores its own backups");
+	for (int at = -1; (at = flag_next(invocation, "lost", at)) >= 0;)
+		if (!place_is_valid(invocation->given[at].value))
+			return fail(invocation, "DOM-U003", "--lost is not a place",
+				"pass a jurisdiction or a place inside one, such as us or eu/de", "got '%s'",
+				invocation->given[at].value);
+	return EXIT_OK;
+}
+
+static int connect_and_restore(struct recovery *recovery, struct cluster_file *file)
+{
+	struct up *up = &recovery->up;
+	int code = leave_out_absent_nodes(recovery, file);
+
+	up_restart_wait(up);
+	if (code == EXIT_OK)
+		code = up_connect(up);
+	if (code != EXIT_OK)
+		return code;
+	if (flag_given(&up->admin, "lost") ||
+		(!up->drill && up->session.map != NULL && map_has_lost_policy(up->session.map)))
+		return recovery_replace_lost_nodes(recovery);
+	code = form_cluster(recovery);
+	return code == EXIT_OK ? restore_and_report(recovery) : code;
+}
+
 static int recover(const struct deployment *deployment)
 {
 	static struct recovery recovery;
@@ -375,10 +411,10 @@ static int recover(const struct deployment *deployment)
 	recovery.without_backup = json_object();
 	recovery.target_problems = json_object();
 	recovery.policy_problems = json_object();
+	recovery.node_problems = json_object();
+	recovery.blocked = json_object();
 	if (code == EXIT_OK)
-		code = form_cluster(&recovery, file);
-	if (code == EXIT_OK)
-		code = restore_and_report(&recovery);
+		code = connect_and_restore(&recovery, file);
 	session_close(&up->session);
 	statuses_free(&up->statuses);
 	restore_survey_free(&recovery.survey);
@@ -386,10 +422,14 @@ static int recover(const struct deployment *deployment)
 	json_decref(recovery.without_backup);
 	json_decref(recovery.target_problems);
 	json_decref(recovery.policy_problems);
+	json_decref(recovery.node_problems);
+	json_decref(recovery.blocked);
 	return code;
 }
 
 int run_cluster_restore(const struct invocation *invocation)
 {
-	return deployment_run(invocation, recover);
+	const int code = check_flags(invocation);
+
+	return code == EXIT_OK ? deployment_run(invocation, recover) : code;
 }

@@ -114,7 +114,7 @@ static const struct topology_region *unconfirmed_region(const struct up *up)
 	return NULL;
 }
 
-int up_form_cluster(struct up *up)
+int up_add_members(struct up *up)
 {
 	const struct cluster_file *file = up->file;
 	const struct topology_region *unconfirmed = unconfirmed_region(up);
@@ -138,8 +138,13 @@ int up_form_cluster(struct up *up)
 
 	if (code == EXIT_OK)
 		code = up_sign_for_joining_nodes(up);
-	if (code == EXIT_OK)
-		code = up_invite_nodes(up);
+	return code == EXIT_OK ? up_invite_nodes(up) : code;
+}
+
+int up_form_cluster(struct up *up)
+{
+	const int code = up_add_members(up);
+
 	return code == EXIT_OK ? up_wait_until_settled(up) : code;
 }
 

@@ -5,7 +5,9 @@
 
 #include "client/view/json.h"
 #include "policy/map/inventory.h"
+#include "policy/map/reach.h"
 #include "policy/map/restore_table.h"
+#include "policy/restore/unfilled.h"
 #include "tools/backup/control.h"
 #include "tools/cli/parse.h"
 #include "tools/topology/recovery.h"
@@ -284,7 +286,8 @@ static bool is_left_to(const struct recovery *recovery, const struct inherited_p
 	const struct ancestor *owner = lineage_find(&map->lineage, policy->cluster);
 	const struct ancestor *candidate = lineage_find(&map->lineage, cluster);
 
-	if (owner == NULL || candidate == NULL || candidate > owner)
+	if (candidate == NULL || json_object_get(recovery->blocked, policy->name) != NULL ||
+		(owner != NULL ? candidate > owner : !policy_is_lost(map, policy->name)))
 		return false;
 	return candidate == owner || (json_object_get(recovery->without_backup, policy->name) != NULL &&
 					     inventory_holders_of(map, policy->name) == 0);
@@ -406,4 +409,80 @@ void recovery_restore_policies(struct recovery *recovery)
 		return;
 	for (uint32_t i = session->map->lineage.count; i-- > 0;)
 		restore_rest(recovery, session->map->lineage.at[i]);
+}
+
+/* --- in a cluster that has survived ------------------------------------------------------------------------- */
+
+/* A cluster without backups of its own would get those of an ancestor, or of a stranger. */
+static void restore_own(struct recovery *recovery, json_t *policies)
+{
+	struct restore_survey survey = { 0 };
+	const int code = survey_backups(recovery, NULL, &survey);
+	const uint8_t *own = recovery->up.session.map->cluster;
+
+	if (code == EXIT_OK && memcmp(survey.rules->cluster, own, LINEAGE_ID_SIZE) != 0) {
+		json_object_clear(survey.policies);
+		json_object_clear(survey.elsewhere);
+	}
+	for (size_t i = json_array_size(policies); i-- > 0;) {
+		const char *policy = json_string_value(json_array_get(policies, i));
+
+		if (code != EXIT_OK)
+			recovery_note_problem(recovery, recovery->policy_problems, policy);
+		if (code != EXIT_OK || !may_restore(recovery, &survey, policy))
+			json_array_remove(policies, i);
+	}
+	restore_together(recovery, NULL, NULL, policies, false);
+	restore_survey_free(&survey); /* NOLINT(*.StackAddressEscape): command_line() drops old flags. */
+}
+
+void recovery_restore_lost_policies(struct recovery *recovery)
+{
+	const struct session *session = &recovery->up.session;
+	json_t *policies = json_array();
+
+	if (map_has_lost_policy(session->map))
+		await_running_restores(recovery);
+	for (uint32_t i = 0; i < session->map->policy_count; i++) {
+		const char *name = session->map->policies[i].name;
+
+		if (policy_is_lost(session->map, name) && json_object_get(recovery->blocked, name) == NULL)
+			json_array_append_new(policies, json_string(name));
+	}
+	if (json_array_size(policies) > 0)
+		restore_own(recovery, policies);
+	json_decref(policies);
+	for (uint32_t i = session->map->lineage.count; i-- > 0 && map_has_unfilled_policy(session->map);)
+		restore_rest(recovery, session->map->lineage.at[i]);
+}
+
+static bool has_stopped(const struct cluster_map *map, const struct backup_stream *stream)
+{
+	const struct backup_target *target = backup_target_find(&map->backup, stream->target);
+	const struct policy *policy = map_policy_find(map, stream->policy);
+
+	return stream->id == 0 && stream->last != 0 && target->archive && target->schedule.every_s == 0 &&
+	       backup_target_takes(map, policy, target) && !policy_is_unfilled(map, policy->name) &&
+	       !policy_is_given_up(map, policy->name) && !policy_lacks_shards(map, policy);
+}
+
+void recovery_resume_archives(struct recovery *recovery)
+{
+	const struct session *session = &recovery->up.session;
+	static char policy[POLICY_NAME_MAX], target[BACKUP_TARGET_NAME_MAX]; /* The map changes under the command. */
+
+	for (uint32_t i = 0; i < session->map->backup.stream_count; i++) {
+		const struct backup_stream *stream = &session->map->backup.streams[i];
+
+		if (!has_stopped(session->map, stream))
+			continue;
+		struct invocation *invocation = command_line(recovery, "backup", "create");
+
+		memcpy(policy, map_policy_find(session->map, stream->policy)->name, sizeof(policy));
+		memcpy(target, backup_target_find(&session->map->backup, stream->target)->name, sizeof(target));
+		add_flag(invocation, "policy", policy);
+		add_flag(invocation, "target", target);
+		if (run(recovery, invocation) != EXIT_OK)
+			recovery_keep_failure(recovery);
+	}
 }

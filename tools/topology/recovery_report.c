@@ -21,6 +21,7 @@ struct report {
 	const struct recovery *recovery;
 	const struct cluster_map *map;
 	const struct cluster_map *then; /* The backups' rules; NULL if they are unknown. */
+	struct health health;
 	json_t *items;
 };
 
@@ -48,10 +49,42 @@ static const char *problem_of(const json_t *problems, const char *name, const ch
 	return problem != NULL ? problem : otherwise;
 }
 
+/* These come first, since a region that is down explains most other rows. Unfilled policies have rows of their own. */
+static void add_judgement(struct report *report)
+{
+	const struct health *health = &report->health;
+	char detail[sizeof(health->problem) + 128];
+	int size = 0;
+
+	for (uint32_t i = 0; health->verdict != VERDICT_WELL && i < report->map->region_count; i++) {
+		const struct region_health *region = &health->regions[i];
+
+		if (region->is_down || region->awaited_by != NULL)
+			add(report, "region", report->map->regions[i].name, MISSING,
+				region->is_down ? "it is down" : "it has no node yet");
+	}
+	if (health->verdict_if_filled == VERDICT_WELL && health->unseen == 0)
+		return;
+	size = snprintf(detail, sizeof(detail), "%s: %s", verdict_text(health->verdict), health->problem);
+	if (health->unseen > 0)
+		snprintf(detail + size, sizeof(detail) - (size_t)size, "; %u of %u nodes sent no status",
+			health->unseen, health->nodes);
+	add(report, "cluster", report->map->name, PRESENT, detail);
+}
+
 static void compare_nodes(struct report *report)
 {
-	const struct cluster_file *file = &report->recovery->up.deployment->file;
+	const struct recovery *recovery = report->recovery;
+	const struct cluster_file *file = &recovery->up.deployment->file;
 
+	for (unsigned i = 0; i < recovery->lost_nodes.count; i++) {
+		const struct map_node *node = map_node_find(report->map, recovery->lost_nodes.ids[i]);
+
+		if (node != NULL)
+			add(report, "node", node->place.text, MISSING,
+				problem_of(recovery->node_problems, map_node_name(report->map, node->id),
+					"it is lost, and its replicas are not all replaced"));
+	}
 	for (uint32_t i = 0; i < file->node_count; i++)
 		if (report->recovery->absent[i])
 			add(report, "node", file->nodes[i].place.text, MISSING, "it does not answer");
@@ -80,27 +113,40 @@ static void compare_targets(struct report *report)
 			: at->read_only ? "read-only"
 					: "");
 	}
-	for (const struct file_target *at = listed->at; at < listed->at + listed->count; at++)
+	for (const struct file_target *at = listed->at; !report->recovery->in_place && at < listed->at + listed->count;
+		at++)
 		add_missing_target(report, at->target.name, at->target.url, &at->target.place);
 	for (const struct absent_target *at = lacking->targets; at < lacking->targets + lacking->target_count; at++)
 		add_missing_target(report, at->name, at->url, &at->place);
 }
 
-static bool lacks_policy(const struct report *report, const char *name)
+/* Whether the cluster is new, and no restore has begun. */
+static bool lacks_everything(const struct report *report)
 {
-	return report->map->lineage.count == 0 || inventory_policy_is_unrestored(report->map, name);
+	return !report->recovery->in_place && report->map->lineage.count == 0;
 }
 
-/* Of the latest restore of the whole policy from an ancestor. NULL if the map no longer has its record. */
-static const struct restore_progress *latest_restore(const struct cluster_map *map, const char *policy)
+static bool lacks_policy(const struct report *report, const char *name)
 {
+	return lacks_everything(report) || inventory_policy_is_unrestored(report->map, name) ||
+	       json_object_get(report->recovery->blocked, name) != NULL;
+}
+
+/* Of the latest restore of the whole policy from an ancestor, or by this run. NULL if the map has no record of one. */
+static const struct restore_progress *latest_restore(const struct report *report, const char *policy)
+{
+	const struct cluster_map *map = report->map;
+	const bool in_place = report->recovery->in_place;
+
+	if (in_place && json_object_get(report->recovery->attempted, policy) == NULL)
+		return NULL;
 	for (uint32_t i = map->restores->count; i-- > 0;) {
 		const struct restore_record *record = &map->restores->records[i];
 		const struct restore_task *task = restore_task_find(map->restores, record, policy);
 
 		if (task != NULL && record->request.mode == RESTORE_WRITE &&
 			record->request.selection.scope == RESTORE_ALL &&
-			lineage_find(&map->lineage, task->source.cluster) != NULL)
+			(in_place || lineage_find(&map->lineage, task->source.cluster) != NULL))
 			return &task->progress;
 	}
 	return NULL;
@@ -123,6 +169,19 @@ static void add_outcome(json_t *item, const struct restore_progress *progress)
 				detail, detail[0] != '\0' ? "; " : "", strchr(unread, ' ') != NULL ? "s" : "", unread));
 }
 
+/* The map says that the policy is restored, but only a leader shows that its keys are there. */
+static void add_unseen_shards(const struct report *report, const struct policy *policy, json_t *item)
+{
+	const char *detail = field_text(item, "detail");
+	uint32_t shards;
+	const uint32_t unseen = statuses_leaderless(&report->recovery->up.statuses, report->map, policy->id, &shards);
+
+	if (unseen > 0)
+		set(item, "detail",
+			json_sprintf("%s%s%u of its %u shards have no reachable leader", detail,
+				detail[0] != '\0' ? "; " : "", unseen, shards));
+}
+
 static void compare_policy(struct report *report, const char *name, const struct policy *then)
 {
 	if (policy_is_given_up(report->map, name)) {
@@ -136,15 +195,18 @@ static void compare_policy(struct report *report, const char *name, const struct
 		lacks  ? MISSING
 		: same ? PRESENT
 		       : CHANGED,
-		lacks	      ? problem_of(report->recovery->policy_problems, name,
-					"no restore of it is complete; see `domctl restore status`")
+		lacks	      ? problem_of(report->recovery->blocked, name,
+					problem_of(report->recovery->policy_problems, name,
+						"no restore of it is complete; see `domctl restore status`"))
 		: now == NULL ? "the cluster does not have it"
 		: same	      ? ""
 			      : "the cluster's policy differs from the backups'");
-	const struct restore_progress *progress = latest_restore(report->map, name);
+	const struct restore_progress *progress = latest_restore(report, name);
 
 	if (progress != NULL && json_is_null(json_object_get(item, "keys")))
 		add_outcome(item, progress);
+	if (!lacks && now != NULL)
+		add_unseen_shards(report, now, item);
 }
 
 static void compare_policies(struct report *report)
@@ -229,7 +291,7 @@ static void compare_feeds(struct report *report)
 		if (now != NULL)
 			add(report, "feed", name, PRESENT,
 				now->lost ? "it is lost, so its consumer must start again" : "");
-		else if (report->map->lineage.count == 0)
+		else if (lacks_everything(report))
 			add(report, "feed", name, MISSING, "it waits for its binding");
 		else
 			add(report, "feed", name, CHANGED, "");
@@ -281,14 +343,15 @@ static int judge(const struct report *report)
 		return fail(&up->admin, "DOM-B028", "the cluster is not fully restored",
 			"remove the causes that the output lists, then run this command again", "still missing: %s",
 			names);
-	if (report->map->lineage.count == 0)
+	if (lacks_everything(report))
 		return fail(&up->admin, "DOM-B028", "the cluster is formed, but has no backup target",
 			up->drill ? "add each with `domctl backup target add --read-only`, then run this command again"
 				  : "add each with `domctl backup target add`, then run this command again",
 			"%s lists none; the cluster is at %s", up->deployment->path, up->admin.endpoint);
 	if (up->unsettled[0] != '\0')
 		return fail(&up->admin, "DOM-B028", "the data is restored, but the cluster is not healthy",
-			"see `domctl doctor`, then run this command again", "%s", up->unsettled);
+			"see `domctl doctor`, then run this command again", "%s",
+			report->health.verdict != VERDICT_WELL ? report->health.problem : up->unsettled);
 	announce_success(report);
 	return EXIT_OK;
 }
@@ -298,8 +361,15 @@ int recovery_report(const struct recovery *recovery)
 	static const struct column columns[] = { { .title = "KIND", .field = "kind" },
 		{ .title = "NAME", .field = "name" }, { .title = "STATE", .field = "state" },
 		{ .title = "KEYS", .field = "keys", .right = true }, { .title = "DETAIL", .field = "detail" }, { 0 } };
-	struct report report = { recovery, recovery->up.session.map, recovery->survey.rules, json_array() };
+	static struct report report;
+	const struct cluster_map *map = recovery->up.session.map;
 
+	report = (struct report){ .recovery = recovery,
+		.map = map,
+		.then = recovery->in_place ? map : recovery->survey.rules,
+		.items = json_array() };
+	health_of(map, &recovery->up.statuses, &report.health);
+	add_judgement(&report);
 	compare_nodes(&report);
 	compare_targets(&report);
 	compare_policies(&report);

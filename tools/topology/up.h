@@ -56,6 +56,7 @@ void up_restart_wait(struct up *up);
 int up_connect(struct up *up); /* To a member, or else to the first node. The session then has no map. */
 /* Registers the regions, and waits for the nodes. Adding a removed region again needs --yes. */
 int up_form_cluster(struct up *up);
+int up_add_members(struct up *up); /* The same without the wait. */
 
 /* up_succession.c */
 /* Whether the cluster is formed from whichever nodes are up. Its nodes' `join` settings then do not suffice. */
@@ -119,6 +120,8 @@ void up_backup_compare(struct up *up);
 uint32_t up_backup_compare_keys(struct up *up);
 /* With `policies_changed`, also sends the keys of new policies that no node can derive. */
 int up_targets_apply(struct up *up, bool policies_changed);
+/* Gives the nodes the keys of a target that the cluster has, and changes none of its settings. */
+int up_target_send_keys(struct up *up, const struct file_target *listed);
 /* Takes the first backup of each policy that a schedule covers, and sets the schedules. */
 int up_schedules_apply(struct up *up);
 

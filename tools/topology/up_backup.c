@@ -287,6 +287,14 @@ static int add_target(struct up *up, const struct file_target *wanted)
 	return code == EXIT_OK ? submit(up, &change, failure, &answer) : code;
 }
 
+int up_target_send_keys(struct up *up, const struct file_target *listed)
+{
+	struct file_target unchanged = *listed;
+
+	unchanged.target.archive = active_target(up, &listed->target)->archive;
+	return add_target(up, &unchanged);
+}
+
 int up_targets_apply(struct up *up, bool policies_changed)
 {
 	uint64_t ids[MAP_POLICIES_MAX];
