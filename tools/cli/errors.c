@@ -59,9 +59,10 @@ const struct error_code error_codes[] = {
 	{ "DOM-R004", EXIT_RESIDENCY, "the key's binding is being changed",
 		"Writes are refused until the binding change finishes, so that no value is stored under the\n"
 		"wrong policy. `domctl operation list` shows its progress." },
-	{ "DOM-R005", EXIT_RESIDENCY, "a node refused the request under a residency rule",
-		"The policy forbids this request from the place in your certificate. The node may have a\n"
-		"newer cluster map than the client; `domctl key explain KEY` uses the latest." },
+	{ "DOM-R005", EXIT_RESIDENCY, "refused by a residency rule",
+		"The policy forbids this request from the place in your certificate; `domctl key explain KEY`\n"
+		"shows the rule. The client library refuses most such requests before it sends them, and the\n"
+		"access log has only those that reached a node." },
 	{ "DOM-R006", EXIT_RESIDENCY, "residency rules forbid the change",
 		"No set of registered nodes satisfies a policy, a replica would be in a forbidden place, or a\n"
 		"nested binding would be less strict than the enclosing one. Nothing was changed. The message\n"
@@ -82,7 +83,7 @@ const struct error_code error_codes[] = {
 	{ "DOM-P001", EXIT_INVALID, "invalid file",
 		"Each error gives the file, line, column and fix. `domctl policy lint FILE` checks a policy\n"
 		"file offline." },
-	{ "DOM-P002", EXIT_INVALID, "the cluster rejected the change",
+	{ "DOM-P002", EXIT_INVALID, "invalid change",
 		"The change is invalid: for example, quorums would not intersect, a name is taken or too few\n"
 		"nodes are listed. Nothing was changed. The message gives the reason." },
 	{ "DOM-P003", EXIT_MISMATCH, "the key is bound to another policy",
@@ -109,8 +110,8 @@ const struct error_code error_codes[] = {
 		"A read or a wait timed out, or a write timed out before it was proposed. It is safe to\n"
 		"retry, with a longer --timeout if needed." },
 	{ "DOM-Q004", EXIT_BUSY, "busy",
-		"The node has reached its memory limit for requests in flight. The request had no effect;\n"
-		"retry shortly." },
+		"The client or a node has too many requests in flight; the message gives the cause. The request\n"
+		"had no effect, so retry shortly." },
 	{ "DOM-K001", EXIT_NOT_FOUND, "no such key",
 		"The key does not exist, as seen at the requested read consistency." },
 	{ "DOM-K002", EXIT_TOO_LARGE, "too large",

@@ -21,7 +21,7 @@ const (
 	ErrQuorumUnavailable Status = C.DOM_QUORUM_UNAVAILABLE // The shard has no quorum; nothing was proposed.
 	ErrUnknownOutcome    Status = C.DOM_UNKNOWN_OUTCOME    // A write may have been applied, or may yet be.
 	ErrTimedOut          Status = C.DOM_TIMED_OUT          // The timeout passed; nothing was proposed.
-	ErrBusy              Status = C.DOM_BUSY               // The cluster is overloaded, or a key stayed locked.
+	ErrBusy              Status = C.DOM_BUSY               // The client or cluster is overloaded, or a key stayed locked.
 	ErrTooLarge          Status = C.DOM_TOO_LARGE          // A key, value or transaction exceeds its limit.
 	ErrInvalid           Status = C.DOM_INVALID            // An argument is wrong.
 	ErrCannotConnect     Status = C.DOM_CANNOT_CONNECT     // No endpoint answers, or a certificate is refused.

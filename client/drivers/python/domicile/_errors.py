@@ -51,7 +51,7 @@ class TimedOutError(Error):
 
 
 class BusyError(Error):
-    """The cluster is overloaded, or a key is locked."""
+    """The client or cluster is overloaded, or a key is locked."""
     status = 8
 
 

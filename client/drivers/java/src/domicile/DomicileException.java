@@ -118,7 +118,7 @@ public class DomicileException extends RuntimeException {
         }
     }
 
-    /** The cluster is overloaded, or a key stayed locked. */
+    /** The client or cluster is overloaded, or a key stayed locked. */
     public static final class Busy extends DomicileException {
         private static final long serialVersionUID = 1;
 
