@@ -99,6 +99,24 @@ json_t *feed_status_items(const struct cluster_map *map, const struct statuses *
 	return items;
 }
 
+bool feed_may_have_subject(const struct feed_definition *feed, const struct map_binding *binding, struct bytes name)
+{
+	const struct bytes prefix = map_feed_prefix(feed);
+
+	if (binding->subject == SUBJECT_BY_TAG) /* Any text may precede the tag. */
+		return map_feed_overlaps(feed, bytes_of(binding->prefix, binding->prefix_size));
+	return bytes_starts_with(name, prefix) ||
+	       (binding->subject == SUBJECT_BY_SEGMENT && bytes_starts_with(prefix, name) &&
+		       feed->prefix[name.size] == '/');
+}
+
+json_t *feed_brief_item(const struct cluster_map *map, const struct feed_definition *feed)
+{
+	return json_pack("{ss ss? ss? so}", "name", feed->name, "policy",
+		feed->home != 0 ? policy_name_of(map, feed->home) : NULL, "consumer",
+		feed->consumer[0] != '\0' ? feed->consumer : NULL, "created_at", json_time_us(feed->created_us));
+}
+
 static void advise_if_stranded(const struct cluster_map *map, const struct feed_definition *feed, json_t *items)
 {
 	const char *region = feed_consumer_region(feed);

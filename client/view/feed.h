@@ -4,6 +4,7 @@
 
 #include "client/view/change.h"
 #include "client/view/statuses.h"
+#include "policy/map/feed.h"
 
 struct view_feed {
 	struct bytes name, prefix;
@@ -17,6 +18,10 @@ json_t *view_feed(const struct view_feed *feed, enum form form); /* An item of F
 
 /* Items of FeedStatus, one for each of the map's feeds and in their order, with null for the prefix. */
 json_t *feed_status_items(const struct cluster_map *map, const struct statuses *statuses);
+
+/* Whether the feed's prefix can cover a key of the subject with this name. */
+bool feed_may_have_subject(const struct feed_definition *feed, const struct map_binding *binding, struct bytes name);
+json_t *feed_brief_item(const struct cluster_map *map, const struct feed_definition *feed); /* As in SubjectReport. */
 
 /* Appends an item of AdviceList for each feed that is lost, or that nobody can read. They do not change the verdict,
  * which is about serving data. */

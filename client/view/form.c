@@ -19,15 +19,15 @@ static bool is_utf8(struct bytes bytes)
 	return valid;
 }
 
-/* The size of the multi-byte character at `data`; 0 if it is invalid, a control, or hides or reorders text. */
-static size_t visible_character_size(const uint8_t *data, size_t available)
+size_t form_visible_size(struct bytes text)
 {
+	const uint8_t *data = text.data;
 	static const uint32_t hidden[][2] = { { 0x80, 0xa0 }, { 0xad, 0xad }, { 0x61c, 0x61c }, { 0x200b, 0x200b },
 		{ 0x200e, 0x200f }, { 0x2028, 0x202e }, { 0x2060, 0x206f }, { 0xfeff, 0xfeff } };
 	const size_t size = 2U + (data[0] >= 0xe0) + (data[0] >= 0xf0);
 	uint32_t code = data[0] & (0x7fU >> size);
 
-	if (data[0] < 0xc0 || size > available || !is_utf8(bytes_of(data, size)))
+	if (data[0] < 0xc0 || size > text.size || !is_utf8(bytes_of(data, size)))
 		return 0;
 	for (size_t i = 1; i < size; i++)
 		code = code << 6 | (data[i] & 0x3fU);
@@ -44,7 +44,7 @@ static void escape_for_terminal(char *text, size_t capacity, struct bytes bytes)
 	size_t used = 0;
 
 	for (size_t i = 0; i < bytes.size;) {
-		size_t size = visible_character_size(data + i, bytes.size - i);
+		size_t size = form_visible_size(bytes_of(data + i, bytes.size - i));
 
 		if (size == 0) {
 			used += text_escape(text + used, capacity - used, bytes_of(data + i, 1));

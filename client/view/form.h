@@ -10,6 +10,9 @@
 enum form { FORM_ESCAPE, FORM_UTF8, FORM_HEX, FORM_BASE64, FORM_RAW, FORM_TERMINAL };
 char *form_encode(enum form form, struct bytes bytes); /* for the caller to free; utf8 falls back to escape;
 							  NULL: no memory */
+/* The size of the multi-byte character that begins the text, which must not be empty. 0 if it is invalid, a control,
+ * or hides or reorders text. */
+size_t form_visible_size(struct bytes text);
 /* {"key":..., "key_b64":...} into the object: text in the form, and always base64. */
 void set_bytes(json_t *object, const char *name, enum form form, struct bytes bytes);
 

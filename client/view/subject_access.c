@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "client/view/feed.h"
 #include "client/view/json.h"
 
 /* A principal at one place. */
@@ -23,7 +24,7 @@ struct subject_access {
 	struct reader readers[SUBJECT_READERS_MAX];
 	struct event events[SUBJECT_EVENTS_MAX]; /* Newest first. */
 	size_t reader_count, event_count;
-	json_t *gaps;
+	json_t *gaps, *feeds;
 	json_t *refusal; /* Why the readers are withheld. */
 	bool withheld;
 	bool truncated; /* One of the three lists was full. */
@@ -46,6 +47,7 @@ void subject_access_free(struct subject_access *access)
 	for (size_t i = 0; i < access->event_count; i++)
 		json_decref(access->events[i].item);
 	json_decref(access->gaps);
+	json_decref(access->feeds);
 	json_decref(access->refusal);
 	free(access);
 }
@@ -72,6 +74,52 @@ void subject_access_gap(struct subject_access *access, const struct cluster_map 
 	const char *reason, const char *what)
 {
 	(void)add_gap(access, map, log, reason, what);
+}
+
+void subject_access_retired(struct subject_access *access, const struct cluster_map *map, struct access_log_id log,
+	uint64_t from_us, uint64_t until_us, const char *what)
+{
+	json_t *gap = add_gap(access, map, log, "decommissioned", what);
+
+	set(gap, "from", json_time_us(from_us));
+	set(gap, "until", json_time_us(until_us));
+}
+
+/* The map does not say whether a deleted policy was among the binding's homes. */
+static void note_deleted_policies(struct subject_access *access, const struct cluster_map *map, uint64_t since_us)
+{
+	json_t *noted = json_object();
+
+	for (uint32_t i = map->version_count; i-- > 0;) {
+		const struct policy_version *last = &map->versions[i];
+
+		if (last->until_us < since_us || map_policy_find(map, last->rules.id) != NULL ||
+			json_object_get(noted, last->rules.name) != NULL)
+			continue;
+		json_t *gap = add_gap(access, map, (struct access_log_id){ .policy = last->rules.id }, "deleted",
+			"the policy was deleted, and may have been the customer's home");
+
+		set(gap, "policy", json_string(last->rules.name));
+		set(gap, "until", json_time_us(last->until_us));
+		set(noted, last->rules.name, json_true());
+	}
+	json_decref(noted);
+}
+
+void subject_access_note_map(struct subject_access *access, const struct cluster_map *map,
+	const struct map_binding *binding, struct bytes name, uint64_t since_us)
+{
+	access->feeds = json_array();
+	for (const struct feed_definition *feed = map->feeds; feed < map->feeds + map->feed_count; feed++)
+		if (feed_may_have_subject(feed, binding, name))
+			json_array_append_new(access->feeds, feed_brief_item(map, feed));
+	note_deleted_policies(access, map, since_us);
+	for (const struct ancestor *at = map->lineage.at; at < map->lineage.at + map->lineage.count; at++)
+		for (unsigned i = 0; i < binding->among_count && at->restored_us > since_us; i++)
+			set(add_gap(access, map, (struct access_log_id){ .policy = binding->among[i] }, "restored",
+				    "the cluster was restored; `domctl report subject` reads the earlier cluster's "
+				    "logs"),
+				"until", json_time_us(at->restored_us));
 }
 
 void subject_access_withhold_readers(struct subject_access *access, json_t *error)
@@ -187,6 +235,7 @@ json_t *subject_access_item(const struct subject_access *access, uint64_t since_
 	set(item, "readers", readers);
 	set(item, "readers_withheld", json_incref(access->refusal));
 	set(item, "events", events);
+	set(item, "feeds", access->feeds != NULL ? json_incref(access->feeds) : json_array());
 	set(item, "gaps", json_incref(access->gaps));
 	set(item, "truncated", json_boolean(access->truncated));
 	return item;

@@ -8,6 +8,10 @@
 #include "policy/access_log/record.h"
 
 #define LOG_FIND_VERB "accesslog.find"
+/* The same search in a node's archive. The request is the u64 hash of the subject, and a struct log_archive_request.
+ * The answer is a u8 status, and then an error as text, or with OK the archived_log.through_us and an answer as above.
+ */
+#define LOG_FIND_ARCHIVED_VERB "backup.logs.find"
 
 struct log_find {
 	uint64_t policy;

@@ -18,7 +18,7 @@ import { Receipt } from './receipt.js';
  * @typedef {{ node: string, label: string, region: string, role: string, state: string, health: string }} Replica
  * @typedef {{ shards: { id: string, replicas: Replica[] }[], nodes: { id: string, place: string }[],
  *   policies: { name: string, store_in: string[], read_from: string[] }[] }} ClusterMap
- * @typedef {{ policies: { policy: string, target: ?string, last_backup_at: ?string }[] }} Backups
+ * @typedef {{ id: string, policy: string, target: string, place: string, kept: unknown }} Backups
  */
 /**
  * @template Item
@@ -48,9 +48,7 @@ function Home({ subject: { home, state, destination } }) {
 /** @param {{ subject: Subject, binding: Binding }} properties */
 function Copies({ subject, binding }) {
 	const map = useMap();
-	const backups = /** @type {?Backups[]} */ (usePolled('v1/backup'))?.[0];
 	const policy = map.policies.find(({ name }) => name === subject.home);
-	const targets = backups?.policies.filter((one) => one.policy === subject.home && one.target !== null);
 	/** @type {import('./autopilot.js').Columns<Replica>} */
 	const columns = [
 		['Node', (one) => map.nodes.find(({ id }) => id === one.node)?.place ?? one.label, 'prose'],
@@ -59,7 +57,6 @@ function Copies({ subject, binding }) {
 	];
 	const rows = map.shards.find(({ id }) => id === subject.shard)?.replicas.map((one) => ({ ...one, id: one.node }));
 	rows?.sort((a, b) => a.label.localeCompare(b.label));
-	const backed_up = targets?.map((one) => html`<p>target ${one.target}, last backup ${time(one.last_backup_at, 'never')}</p>`);
 	return html`<div class="columns">
 		<${Table} caption="Copies" rows=${rows ?? []} columns=${columns} empty="The shard has changed. Look the customer up again." />
 		<section aria-label="Home"><h2>Home</h2><dl>
@@ -67,8 +64,32 @@ function Copies({ subject, binding }) {
 			<div><dt>Read from</dt><dd>${policy?.read_from.join(', ') ?? '–'}</dd></div>
 			<div><dt>Shard</dt><dd>${subject.shard ?? '–'}</dd></div>
 			<div><dt>Directory</dt><dd>policy ${binding.directory}, which holds a hash of the name</dd></div>
-			<div><dt>Backups</dt><dd>${backed_up?.length === 0 ? html`<${Toned} tone="warn">no target<//>` : (backed_up ?? '–')}</dd></div>
 		</dl></section></div>`;
+}
+
+/**
+ * Of every possible home, because this node may not see which of them the customer has had.
+ * @param {{ binding: Binding }} properties
+ */
+function Backups({ binding }) {
+	const targets = /** @type {?(import('./periods.js').Target & { policies: string[] })[]} */ (usePolled('v1/backup-periods'));
+	const rows = (targets ?? []).flatMap(({ name, place, policies, periods, error }) =>
+		binding.among.flatMap((policy) => {
+			const times = periods?.flatMap((one) => (one.policy === policy ? [one.from, one.to] : [])).sort();
+			const unknown = error ? html`<${Toned} tone="bad">cannot be listed<//>` : 'listing';
+			const kept = times?.length ? html`${time(times[0])} to ${time(times.at(-1))}` : times ? 'nothing restorable' : unknown;
+			return times?.length || policies.includes(policy) ? [{ id: `${name} ${policy}`, policy, target: name, place, kept }] : [];
+		}),
+	);
+	/** @type {import('./autopilot.js').Columns<Backups>} */
+	const columns = [
+		['Target', (one) => one.target],
+		['Place', (one) => one.place],
+		['Possible home', (one) => one.policy],
+		['Has data of', (one) => one.kept],
+	];
+	return html`<${Table} caption="Backups that may have the customer" rows=${rows} columns=${columns}
+		empty=${targets ? 'No target has a possible home.' : 'Loading.'} />`;
 }
 
 /** @param {{ path: string }} properties */
@@ -126,9 +147,9 @@ function Found({ binding }) {
 			<div class="columns"><${Aliases} path=${path} />
 				${binding.subject !== 'key' && html`<${KeyNames} prefix=${name + slash} path=${path + slash} home=${subject.home} />`}</div>`
 		}
-		${(subject || absent) && html`<${AccessHistory} path=${path} />`}
+		${(subject || absent) && html`<${Backups} binding=${binding} /><${AccessHistory} path=${path} />`}
 		<${Receipt} path=${path} argument=${argument} />
-		<${Command} line=${`domctl subject show ${argument}`} />`;
+		<${Command} line=${`domctl report subject ${argument} --file report.html`} />`;
 }
 
 /** @param {{ text: string, by: string }} properties */
@@ -169,6 +190,6 @@ export function Customer() {
 				? html`<${Lookup} key=${asked.count} text=${asked.text} by=${asked.by} />`
 				: html`<p class="lead faint">Enter a customer to see where their data is, who has read it, and their moves and erasure.${' '}
 					What is shown depends on your rights and on this node's place.</p>
-					<${Command} line="domctl subject show NAME" />`
+					<${Command} line="domctl report subject NAME --file report.html" />`
 		}`;
 }

@@ -1,4 +1,4 @@
-// Who accessed a customer, and its moves and erasures, from the nodes' access logs.
+// Who accessed a customer, and its moves and erasures, from the nodes' access logs; and the feeds that may have it.
 import { html } from 'htm/preact';
 import { useState } from 'preact/hooks';
 import { Answered, useAsked } from './asked.js';
@@ -10,8 +10,9 @@ import { none_wanted, Table, time, Toned } from './parts.js';
  * @typedef {{ principal: ?string, place: ?string, reads: number, writes: number, refusals: number, last: string }} Reader
  * @typedef {{ time: string, action: keyof typeof actions, outcome: string, principal: ?string, place: ?string, policy: string }} Change
  * @typedef {{ node: ?string, policy: string, reason: string, from: ?string, until: ?string, what: string }} Gap
+ * @typedef {{ name: string, policy: ?string, consumer: ?string, created_at: ?string }} Feed
  * @typedef {{ readers: Reader[], readers_withheld: ?{ code: string, what: string, why: string, do: string }, events: Change[],
- *   gaps: Gap[], truncated: boolean }} Access
+ *   feeds: Feed[], gaps: Gap[], truncated: boolean }} Access
  */
 /**
  * @template Row
@@ -44,6 +45,13 @@ const change_columns = [
 	// The log records a request, and not whether its job has ended.
 	['Outcome', (one) => (one.outcome === 'ok' && one.action !== 'set-home' ? 'accepted' : toned(one.outcome))],
 ];
+/** @type {Columns<Feed>} */
+const feed_columns = [
+	['Feed', (one) => one.name, 'prose'],
+	['Consumer', (one) => one.consumer ?? 'any reader', 'prose'],
+	['Home', (one) => one.policy ?? 'all'],
+	['Created', (one) => time(one.created_at)],
+];
 /** @type {Columns<Gap>} */
 const gap_columns = [
 	['Policy', (one) => one.policy],
@@ -61,7 +69,7 @@ const gap_columns = [
 const numbered = (rows) => rows.map((row, id) => ({ ...row, id }));
 
 /** @param {Access[]} items */
-function draw([{ readers, readers_withheld: refusal, events, gaps, truncated }]) {
+function draw([{ readers, readers_withheld: refusal, events, feeds, gaps, truncated }]) {
 	const newest_first = [...readers].sort((a, b) => b.last.localeCompare(a.last));
 	const empty = gaps.length > 0 ? 'None in the records that could be searched.' : 'None in this period.';
 	const answer = refusal ? { error: { ...refusal, message: refusal.what, cure: refusal.do } } : { items: newest_first };
@@ -70,10 +78,11 @@ function draw([{ readers, readers_withheld: refusal, events, gaps, truncated }])
 		html`<${Table} caption="Readers and writers" rows=${numbered(rows)} columns=${reader_columns} empty=${empty} />`;
 	return html`<${Answered} title="Readers and writers" answer=${answer} draw=${table} />
 		<${Table} caption="Moves and erasures" rows=${numbered(events)} columns=${change_columns} empty=${empty} />
+		<${Table} caption="Feeds that may have the customer" rows=${feeds} columns=${feed_columns} empty="None." />
 		${gaps.length > 0 && html`<${Table} caption="Records may be missing" rows=${numbered(gaps)} columns=${gap_columns} />`}
 		${truncated && html`<p class="warn">There are more rows than these tables hold. Choose a shorter period.</p>`}
 		<p class="faint">A move is recorded in the home that the customer leaves. These records are unverified: for evidence,${' '}
-			run domctl audit access --subject, which also reads the archives.</p>`;
+			run domctl report subject.</p>`;
 }
 
 /** @param {{ path: string }} properties */

@@ -2,7 +2,8 @@
  *
  * The viewer is where this node is. A log is searched only if that place may store and read its policy, which the log's
  * node checks too. Readers are shown only if that also holds for the current home. Moves are not limited so, because
- * only the home that a subject leaves records one. Nodes are searched at once, each one segment at a time. */
+ * only the home that a subject leaves records one. Nodes are searched at once, each one segment at a time.
+ * The archives of decommissioned nodes are searched meanwhile, one after the other. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -16,8 +17,11 @@
 #include "client/view/json.h"
 #include "client/view/judge.h"
 #include "client/view/subject_access.h"
+#include "policy/access_log/archive.h"
 #include "policy/access_log/find.h"
+#include "policy/backup/users.h"
 #include "policy/map/subject.h"
+#include "policy/map/versions.h"
 #include "server/http/http_internal.h"
 
 enum { SEARCHES_MAX = 4, ASK_TIMEOUT_MS = 5000, SEARCH_TIMEOUT_MS = 30000, DAYS_DEFAULT = 30, DAYS_MAX = 36500 };
@@ -32,6 +36,18 @@ struct node_search {
 	dom_call *call;
 };
 
+/* The search of decommissioned nodes' archives. It tries each target through each node that uses it, until one has the
+ * log. */
+struct archive_search {
+	uint64_t former; /* ID of the node whose archive is being searched. They are taken by rising ID. */
+	struct place place;
+	uint64_t gone_us;
+	unsigned home; /* As in struct node_search. */
+	uint64_t sequence;
+	uint32_t target, reader; /* Positions in the map. */
+	dom_call *call;
+};
+
 struct search {
 	struct http *http;
 	struct visit *visit;
@@ -40,7 +56,8 @@ struct search {
 	uint64_t policies[SUBJECT_HOMES_MAX]; /* Whose logs are searched. */
 	unsigned policy_count;
 	struct node_search *nodes;
-	uint32_t node_count, open; /* `open` nodes have logs left. */
+	uint32_t node_count, open;     /* `open` nodes have logs left. */
+	struct archive_search archive; /* It counts in `open`. */
 	struct subject_access *found;
 	size_t name_size;
 	uint8_t name[KEY_SIZE_MAX];
@@ -57,6 +74,7 @@ static void search_free(void *arg)
 
 	for (uint32_t i = 0; i < search->node_count; i++)
 		dom_call_free(search->nodes[i].call);
+	dom_call_free(search->archive.call);
 	dom_call_free(search->lookup);
 	subject_access_free(search->found);
 	search->http->searches--;
@@ -130,6 +148,132 @@ static void on_found(dom_call *call, void *arg)
 	search_on(at);
 }
 
+/* --- archives -------------------------------------------------------------------------------------------- */
+
+static void on_archived(dom_call *call, void *arg);
+
+/* False if no node that left within the period remains. */
+static bool take_next_former(struct search *search)
+{
+	const struct cluster_map *map = map_of(search->http);
+	const struct map_former *next = NULL;
+
+	for (const struct map_former *at = map->formers; at < map->formers + map->former_count; at++)
+		if (at->id > search->archive.former && at->gone_us > search->since_us &&
+			(next == NULL || at->id < next->id))
+			next = at;
+	if (next != NULL)
+		search->archive = (struct archive_search){
+			.former = next->id, .place = next->place, .gone_us = next->gone_us, .sequence = 1
+		};
+	return next != NULL;
+}
+
+/* Records after `through_us` were not archived, or could not be read. */
+static void end_archived_log(struct search *search, uint64_t through_us, const char *what)
+{
+	struct archive_search *at = &search->archive;
+
+	if (through_us < at->gone_us)
+		subject_access_retired(search->found, map_of(search->http),
+			(struct access_log_id){ search->policies[at->home], &at->place }, through_us, at->gone_us,
+			what);
+	at->home++;
+	at->sequence = 1;
+	at->target = at->reader = 0;
+}
+
+/* False if no target is left to try. */
+static bool ask_archive(struct search *search, const struct policy *policy)
+{
+	const struct cluster_map *map = map_of(search->http);
+	struct archive_search *at = &search->archive;
+
+	for (; at->target < map->backup.target_count; at->target++, at->reader = 0) {
+		const struct backup_target *target = &map->backup.targets[at->target];
+		struct log_archive_request request = { .target = target->id,
+			.node = at->former,
+			.policy = policy->id,
+			.sequence = at->sequence,
+			.since_us = search->since_us };
+		uint8_t body[2 * sizeof(request)];
+		struct packer packer;
+
+		while (at->reader < map->node_count &&
+			!(access_log_is_kept_at(map, policy, &map->nodes[at->reader].place) &&
+				backup_target_used_by(map, target, &map->nodes[at->reader])))
+			at->reader++;
+		if (at->reader >= map->node_count || !backup_target_may_hold(map, policy->id, target->id))
+			continue;
+		memcpy(request.cluster, map->cluster, sizeof(request.cluster));
+		memcpy(request.policy_name, policy->name, sizeof(request.policy_name));
+		pack_init(&packer, body, sizeof(body));
+		pack_u64(&packer, search->subject);
+		log_archive_request_encode(&request, &packer);
+		at->call = client_admin(search->http->client, map->nodes[at->reader].id, LOG_FIND_ARCHIVED_VERB,
+			pack_result(&packer), ASK_TIMEOUT_MS);
+		if (at->call != NULL)
+			dom_call_on_done(at->call, on_archived, search);
+		return at->call != NULL;
+	}
+	return false;
+}
+
+static void search_archives(struct search *search)
+{
+	const struct cluster_map *map = map_of(search->http);
+	struct archive_search *at = &search->archive;
+
+	while ((at->former != 0 && at->home < search->policy_count) || take_next_former(search)) {
+		if (at->home == search->policy_count)
+			continue;
+		const struct policy *policy = map_policy_find(map, search->policies[at->home]);
+		struct site site;
+
+		/* The tags of a removed region are not known. */
+		if (policy == NULL || (map_site(map, &at->place, &site) && !policy_may_have_stored(map, policy, &site)))
+			end_archived_log(search, at->gone_us, NULL);
+		else if (clock_boot_ns() < search->deadline_ns && ask_archive(search, policy))
+			return;
+		else
+			end_archived_log(search, 0, "no backup target gave the node's archived log");
+	}
+	end_node(search);
+}
+
+static void on_archived(dom_call *call, void *arg)
+{
+	struct search *search = arg;
+	struct archive_search *at = &search->archive;
+	const struct access_log_id log = { search->policies[at->home], &at->place };
+	const dom_bytes reply = dom_call_status(call) == DOM_OK ? dom_call_value(call, 0) : (dom_bytes){ 0 };
+	struct unpacker answer;
+	uint64_t next;
+
+	unpack_init(&answer, bytes_of(reply.data, reply.size));
+	const enum status status = reply.size > 0 ? (enum status)unpack_u8(&answer) : STATUS_CANNOT_CONNECT;
+
+	if (status == STATUS_OK) {
+		const uint64_t through_us = unpack_u64(&answer);
+
+		if (!subject_access_take(search->found, map_of(search->http), log,
+			    unpack_raw(&answer, answer.size - answer.at), &next))
+			end_archived_log(search, at->gone_us, NULL);
+		else if (next == 0)
+			end_archived_log(search, through_us, "the node had not archived these records");
+		else
+			at->sequence = next;
+	} else if (status == STATUS_NOT_FOUND) {
+		at->target++;
+		at->reader = 0;
+	} else {
+		at->reader++;
+	}
+	dom_call_free(call);
+	at->call = NULL;
+	search_archives(search);
+}
+
 /* --- what this place may see ----------------------------------------------------------------------------- */
 
 /* Why the policy's log is not shown at this node's place, in `judgement`. False if it is. */
@@ -182,15 +326,18 @@ static void search_nodes(struct search *search, const struct subject *subject)
 		return;
 	}
 	choose_logs(search, subject->binding);
+	subject_access_note_map(
+		search->found, map, subject->binding, bytes_of(search->name, search->name_size), search->since_us);
 	search->subject = subject->hash.low;
 	search->node_count = map->node_count;
 	for (uint32_t i = 0; i < map->node_count; i++)
 		search->nodes[i] = (struct node_search){
 			.search = search, .node = map->nodes[i].id, .place = map->nodes[i].place, .sequence = 1
 		};
-	search->open = search->node_count + 1; /* A node may end at once, and must not end the search. */
+	search->open = search->node_count + 2; /* A node may end at once, and must not end the search. */
 	for (uint32_t i = 0; i < search->node_count; i++)
 		search_on(&search->nodes[i]);
+	search_archives(search);
 	end_node(search);
 }
 

@@ -154,6 +154,7 @@ static const struct verb verbs[] = {
 	REQUEST("backup.list",             READERS | GATEWAY,  BACKUPS(ADMINS_AND_NODES), backup_list_requested),
 	REQUEST("backup.logs.access",      READERS,            BACKUPS(ADMINS), log_archive_access_requested),
 	REQUEST("backup.logs.catalog",     READERS | OPERATOR, BACKUP_LEDGERS,  log_archive_catalog_requested),
+	REQUEST("backup.logs.find",        GATEWAY,            BACKUPS(ADMINS_AND_NODES), log_archive_find_requested),
 	REQUEST("backup.logs.ledger",      READERS | OPERATOR, BACKUP_LEDGERS,  log_archive_ledger_requested),
 	REQUEST("backup.progress",         READERS,            BACKUPS(ADMINS), backup_progress_requested),
 	REQUEST("backup.restore.clusters", READERS,            BACKUPS(ADMINS), restore_clusters_requested),

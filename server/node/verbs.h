@@ -48,7 +48,7 @@ verb_request_fn backup_keys_requested, backup_switched_requested, backup_task_re
 	backup_settings_requested, capture_flush_requested, exclusions_flush_requested, log_archive_catalog_requested,
 	log_archive_ledger_requested, log_archive_access_requested, restore_points_requested, restore_rules_requested,
 	restore_clusters_requested, restore_settings_requested, restore_crl_requested, restore_roster_requested,
-	restore_ticket_requested, backup_list_requested;
+	restore_ticket_requested, backup_list_requested, log_archive_find_requested;
 verb_callers_fn backup_task_callers;
 verb_request_fn restore_records_requested;
 verb_peer_fn erasure_records_offered, erasure_records_acknowledged;

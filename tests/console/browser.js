@@ -16,6 +16,7 @@ import { join, resolve } from 'node:path';
 const [packages, chromium_path, out] = process.argv.slice(2);
 const require = createRequire(join(resolve(packages), 'package.json'));
 const axe = readFileSync(require.resolve('axe-core/axe.min.js'), 'utf8');
+export const picture_path = (name) => join(out, name);
 const SHOWN_MS = 30000;
 
 export function fail(text) {

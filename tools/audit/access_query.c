@@ -161,6 +161,17 @@ json_t *access_query_take_records(struct access_query *query)
 	return records;
 }
 
+const char *access_query_policy_name(const struct access_query *query, uint64_t policy)
+{
+	const struct cluster_map *map = query->map;
+	const struct policy *rules = map_policy_find(map, policy);
+
+	for (uint32_t i = 0; rules == NULL && i < map->version_count; i++)
+		if (map->versions[i].rules.id == policy)
+			rules = &map->versions[i].rules;
+	return rules != NULL ? rules->name : "";
+}
+
 static void on_records(void *arg, const struct log_block *block)
 {
 	struct log_search *search = arg;
@@ -175,7 +186,11 @@ static void on_records(void *arg, const struct log_block *block)
 		search->records += record.gap == GAP_NONE;
 		if (record.gap != GAP_NONE)
 			add_recorded_gap(search, record.gap, record.gap_from_ms * 1000, record.time_ms * 1000);
-		else if (matches(&search->query->filter, &record))
+		else if (!matches(&search->query->filter, &record))
+			continue;
+		else if (search->query->consume != NULL)
+			search->query->consume(search->query->consume_arg, search->query, search->policy, &record);
+		else
 			add_record(search->query, record.time_ms, record_item(search, &record, anchored));
 	}
 	search->malformed |= decoder.body.bad;

@@ -38,6 +38,10 @@ struct log_source {
 
 struct access_query {
 	struct session *session;
+	const char *key, *subject, *policy; /* As the user gave them; NULL: any. */
+	/* If set, it gets each matching record in no particular order, and the query keeps none. */
+	void (*consume)(void *arg, const struct access_query *query, uint64_t policy, const struct log_record *record);
+	void *consume_arg;
 	/* These four are those of the cluster being searched: the session's, and then each of its ancestors. */
 	const struct cluster_map *map;
 	const struct ancestor *ancestor; /* NULL for the session's. */
@@ -58,6 +62,11 @@ struct access_query {
 	size_t start_count;
 	json_t *logs, *gaps, *findings; /* Arrays. */
 };
+
+/* cmd_access_log.c. Searches all nodes, archives and ancestors. Returns an exit code. Call access_search_end() also
+ * after a failure. */
+int access_search(struct access_query *query);
+void access_search_end(struct access_query *query);
 
 /* access_source.c. All return false, with source->why, if the source cannot be read. */
 struct listed_log {
@@ -82,6 +91,8 @@ void access_query_note_unlogged(struct access_query *query); /* Adds the periods
 /* Adds a gap that concerns all nodes and policies of the cluster. `from_us` may be 0. */
 void access_query_note_gap(
 	struct access_query *query, const char *reason, const char *what, uint64_t from_us, uint64_t until_us);
+/* Also of a deleted policy, while the map remembers it; otherwise "". */
+const char *access_query_policy_name(const struct access_query *query, uint64_t policy);
 json_t *access_query_take_records(struct access_query *query); /* Oldest first. */
 
 #endif

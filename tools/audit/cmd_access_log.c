@@ -34,6 +34,9 @@ static int parse_filter(const struct invocation *invocation, struct access_query
 		filter->only = strcmp(only, "reads") == 0    ? CLASS_READS
 			       : strcmp(only, "writes") == 0 ? CLASS_WRITES
 							     : CLASS_REFUSALS;
+	query->key = invocation->argument_count > 0 ? invocation->arguments[0] : NULL;
+	query->subject = flag_text(invocation, "subject");
+	query->policy = flag_text(invocation, "policy");
 	query->limit = flag_number(invocation, "limit", LIMIT_DEFAULT);
 	filter->until_us = UINT64_MAX;
 	int code = audit_parse_time(invocation, "since", query->now_us, &filter->since_us);
@@ -113,16 +116,14 @@ static int resolve_key(struct access_query *query, const char *text, bool is_sub
 
 static int resolve_filter(struct access_query *query)
 {
-	const struct invocation *invocation = query->session->invocation;
-	const char *subject = flag_text(invocation, "subject");
-	const char *name = flag_text(invocation, "policy");
+	const char *name = query->policy;
 	struct access_filter *filter = &query->filter;
 	int code = EXIT_OK;
 
-	if (subject != NULL)
-		code = resolve_key(query, subject, true, filter);
-	if (code == EXIT_OK && invocation->argument_count > 0)
-		code = resolve_key(query, invocation->arguments[0], false, filter);
+	if (query->subject != NULL)
+		code = resolve_key(query, query->subject, true, filter);
+	if (code == EXIT_OK && query->key != NULL)
+		code = resolve_key(query, query->key, false, filter);
 	if (code != EXIT_OK || name == NULL)
 		return code;
 	const struct policy *policy =
@@ -411,11 +412,15 @@ static int search_ancestor(struct access_query *query, struct sources *sources, 
 	return code;
 }
 
-static int search(const struct invocation *invocation, struct access_query *query)
+int access_search(struct access_query *query)
 {
 	static struct sources sources;
+	const struct invocation *invocation = query->session->invocation;
 	const struct cluster_map *map = query->map = query->session->map;
 
+	query->logs = json_array();
+	query->gaps = json_array();
+	query->findings = json_array();
 	if (!map_feature(map, FEATURE_ACCESS_LOG))
 		return fail(invocation, "DOM-A042", "the cluster has no access logs",
 			"run `domctl cluster upgrade finalize`, then set access_log in a policy",
@@ -435,9 +440,24 @@ static int search(const struct invocation *invocation, struct access_query *quer
 	note_holes(query);
 	for (uint32_t i = 0; i < map->lineage.count && code == EXIT_OK; i++)
 		code = search_ancestor(query, &sources, &map->lineage.at[i]);
+	return code;
+}
+
+void access_search_end(struct access_query *query)
+{
+	trusted_free(&query->trusted);
+	json_decref(query->logs);
+	json_decref(query->gaps);
+	json_decref(query->findings);
+}
+
+static int search(const struct invocation *invocation, struct access_query *query)
+{
+	const int code = access_search(query);
+
 	if (code != EXIT_OK)
 		return code;
-	if (!any_policy_logs(map) && json_array_size(query->logs) + json_array_size(query->findings) == 0)
+	if (!any_policy_logs(query->map) && json_array_size(query->logs) + json_array_size(query->findings) == 0)
 		return fail(invocation, "DOM-A042", "the cluster has no access logs",
 			"add `access_log: true` to a policy and run `domctl policy apply`",
 			"no policy sets access_log");
@@ -452,16 +472,10 @@ int run_audit_access(const struct invocation *invocation)
 
 	if (code != EXIT_OK)
 		return code;
-	query.logs = json_array();
-	query.gaps = json_array();
-	query.findings = json_array();
 	code = session_open_with_map(&session, invocation, AS_ADMIN);
 	if (code == EXIT_OK)
 		code = search(invocation, &query);
-	trusted_free(&query.trusted);
-	json_decref(query.logs);
-	json_decref(query.gaps);
-	json_decref(query.findings);
+	access_search_end(&query);
 	session_close(&session);
 	return code;
 }

@@ -204,19 +204,24 @@ int run_audit_heads(const struct invocation *invocation)
 int audit_parse_time(const struct invocation *invocation, const char *flag, uint64_t now_us, uint64_t *time_us)
 {
 	const char *text = flag_text(invocation, flag);
+	const uint64_t day_us = 86400ULL * 1000000;
+	char midnight[TIMESTAMP_TEXT_MAX];
 	uint64_t ago_us;
 	int64_t ms;
 
 	if (text == NULL)
 		return EXIT_OK;
+	snprintf(midnight, sizeof(midnight), "%s 00:00Z", text);
 	if (timestamp_parse(text, &ms))
 		*time_us = ms > 0 ? (uint64_t)ms * 1000 : 1;
+	else if (timestamp_parse(midnight, &ms))
+		*time_us = ms > 0 ? (uint64_t)ms * 1000 + (strcmp(flag, "until") == 0 ? day_us - 1 : 0) : 1;
 	else if (parse_duration_us(text, &ago_us))
 		*time_us = ago_us < now_us ? now_us - ago_us : 1;
 	else
 		return fail(invocation, "DOM-U003", "invalid time",
-			"give an RFC 3339 time such as 2027-01-31T08:00:00Z, or an age such as 24h", "--%s %s", flag,
-			text);
+			"give a date such as 2027-01-31, a time such as 2027-01-31T08:00:00Z, or an age such as 24h",
+			"--%s %s", flag, text);
 	return EXIT_OK;
 }
 
@@ -534,8 +539,7 @@ static void compare_with(struct chain *chain, const struct audit_policy *policy,
 	}
 }
 
-/* The same rules at the same epoch are the same bytes on every node. */
-static void compare_rules(struct auditing *auditing)
+void auditing_compare_rules(struct auditing *auditing)
 {
 	for (uint32_t i = 0; i < auditing->count; i++) {
 		struct chain *chain = &auditing->at[i].chain;
@@ -602,7 +606,7 @@ int run_audit_verify(const struct invocation *invocation)
 	int code = auditing_begin(invocation, &auditing, AUDIT_FILES_OR_CLUSTER);
 
 	for (struct auditing *each = &auditing; each != NULL && code == EXIT_OK; each = each->next) {
-		compare_rules(each);
+		auditing_compare_rules(each);
 		for (uint32_t i = 0; i < each->count; i++)
 			json_array_append_new(items, verify_item(each, &each->at[i]));
 	}

@@ -48,10 +48,16 @@ int auditing_verdict(const struct invocation *invocation, const struct auditing 
 int auditing_report_gaps(const struct invocation *invocation, const struct auditing *auditing, enum audit_holes holes);
 /* Checks a ledger that was read. If its CA is unknown, the node's whole life becomes a gap. */
 void auditing_judge(const struct auditing *auditing, struct audited *audited);
+/* The same rules at the same epoch are the same bytes on every node. Adds a finding where they are not. */
+void auditing_compare_rules(struct auditing *auditing);
 struct audited *auditing_add(struct auditing *auditing);    /* NULL: it is full. */
 uint64_t audit_forgotten_us(const struct cluster_map *map); /* As auditing.forgotten_us. */
-/* Leaves *time_us alone if the flag is not given. Returns an exit code. */
+/* Leaves *time_us alone if the flag is not given. A date is a whole day in UTC, so --until includes it. Returns an exit
+ * code. */
 int audit_parse_time(const struct invocation *invocation, const char *flag, uint64_t now_us, uint64_t *time_us);
+
+/* cmd_report.c. Appends the node's items of docs/schema/ResidencyReport.json. */
+void auditing_replica_rows(const struct auditing *auditing, const struct audited *audited, json_t *rows);
 
 /* archived_ledgers.c */
 void auditing_add_archived(struct auditing *auditing); /* Reads and judges what it can of the unread ledgers. */

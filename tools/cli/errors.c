@@ -294,6 +294,10 @@ const struct error_code error_codes[] = {
 		"time after a lost node's last upload stays a gap; --since asks about a later period.\n"
 		"A ledger is not verified if the cluster has forgotten its CA. Pass that with --cas, unless it\n"
 		"was stolen; for `domctl audit proof`, add it to cas.pem." },
+	{ "DOM-L003", EXIT_PARTIAL, "the report's evidence has gaps",
+		"The report was written, and lists each gap. Bring unreachable nodes and backup targets back and\n"
+		"repeat it, or ask about a period without gaps. `domctl help DOM-A041` explains the gaps of access\n"
+		"logs, and `domctl help DOM-L002` those of ledgers." },
 	{ "DOM-S001", EXIT_CHECK, "degraded",
 		"A node is unreachable or unhealthy, a shard is under-replicated or has no leader, or a\n"
 		"residency counter is not 0. Run `domctl status details`." },

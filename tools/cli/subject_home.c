@@ -5,6 +5,7 @@
 #include <fnmatch.h>
 #include <string.h>
 
+#include "client/erasure/state.h"
 #include "client/subject/subject.h"
 #include "client/view/subjects.h"
 #include "policy/map/awaited.h"
@@ -66,7 +67,7 @@ int subject_home_lookup(const struct session *session, struct bytes key, const s
 	return look_up(session, key, false, home);
 }
 
-static bool has_client_certificate(const char *certs)
+bool subject_home_has_client(const char *certs)
 {
 	DIR *dir = opendir(certs);
 	bool found = false;
@@ -82,7 +83,7 @@ static bool has_client_certificate(const char *certs)
 int subject_home_if_permitted(const struct session *session, struct bytes key, const struct policy **home)
 {
 	*home = NULL;
-	return has_client_certificate(session->invocation->certs) ? look_up(session, key, true, home) : EXIT_OK;
+	return subject_home_has_client(session->invocation->certs) ? look_up(session, key, true, home) : EXIT_OK;
 }
 
 int subject_home_for_write(const struct session *session, struct bytes key, const struct policy **home)
@@ -132,6 +133,21 @@ int subject_fail_without_home(const struct session *session, struct bytes key, c
 			"the subject has no home; it may have been erased before or during a restore");
 	return fail(session->invocation, "DOM-K005", what, "give it one: `domctl subject set SUBJECT POLICY`",
 		"the subject has no home");
+}
+
+json_t *subject_erasure_lookup(dom_client *client, dom_bytes name, bool erasing)
+{
+	dom_call *call = client_erasure_state(client, name);
+
+	if (call == NULL)
+		return subject_erasure_unknown("out of memory");
+	const bool answered = dom_call_wait(call) == DOM_OK;
+	const dom_bytes state = dom_call_value(call, 0);
+	json_t *erasure = answered ? subject_erasure_json(bytes_of(state.data, state.size), erasing)
+				   : subject_erasure_unknown(dom_call_message(call));
+
+	dom_call_free(call);
+	return erasure;
 }
 
 int subject_home_shard(const struct session *session, struct bytes key, const struct map_shard **shard)

@@ -26,5 +26,9 @@ int subject_home_check_placed(const struct session *session, const struct policy
 /* For a key whose subject was not found: fails if a home that is not restored yet may have it. */
 int subject_check_homes_restored(const struct session *session, struct bytes key, const char *what);
 int subject_fail_without_home(const struct session *session, struct bytes key, const char *what);
+/* Whether the directory of certificates has a client's, which a lookup needs. */
+bool subject_home_has_client(const char *certs);
+/* Asks the nodes for the member `erasure` of docs/schema/Subject.json. `erasing`: the subject still has its home. */
+json_t *subject_erasure_lookup(dom_client *client, dom_bytes name, bool erasing);
 
 #endif

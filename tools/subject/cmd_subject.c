@@ -6,7 +6,6 @@
 #include "base/time_units.h"
 #include "client/erasure/purge.h"
 #include "client/erasure/receipt.h"
-#include "client/erasure/state.h"
 #include "client/routing/router.h"
 #include "client/subject/subject.h"
 #include "client/view/conditions.h"
@@ -252,21 +251,6 @@ static int purge(const struct subject_command *command, enum erase_kind kind, co
 	return code;
 }
 
-static json_t *ask_for_erasure(const struct subject_command *command, bool erasing)
-{
-	dom_call *call = client_erasure_state(command->session.client, name_of(command));
-
-	if (call == NULL)
-		return subject_erasure_unknown("out of memory");
-	const bool answered = dom_call_wait(call) == DOM_OK;
-	const dom_bytes state = dom_call_value(call, 0);
-	json_t *erasure = answered ? subject_erasure_json(bytes_of(state.data, state.size), erasing)
-				   : subject_erasure_unknown(dom_call_message(call));
-
-	dom_call_free(call);
-	return erasure;
-}
-
 static void print_erasure(const json_t *erasure)
 {
 	static const char *const stages[][2] = { { "gone_from_disks", "gone from the disks" },
@@ -297,7 +281,7 @@ static int show(struct subject_command *command)
 	const bool names_only = invocation->quiet || invocation->output == OUTPUT_NAME;
 
 	if ((!has_home || erasing) && !names_only && map_feature(command->session.map, FEATURE_ERASURE_RECORDS))
-		command->erasure = ask_for_erasure(command, erasing);
+		command->erasure = subject_erasure_lookup(command->session.client, name_of(command), erasing);
 	if (has_home || json_is_object(command->erasure))
 		(void)report(command);
 	if (json_is_object(command->erasure) &&

@@ -27,6 +27,10 @@ FLAG(since, "since", 0, FLAG_TEXT, "TIME", "only records from this RFC 3339 time
 FLAG(gaps_since, "since", 0, FLAG_TEXT, "TIME",
 	"ignore gaps, and clusters restored from, before this time or age (24h)");
 FLAG(until_time, "until", 0, FLAG_TEXT, "TIME", "only records up to this time, written like --since");
+FLAG(page, "file", 0, FLAG_TEXT, "FILE", "write the report to this HTML file");
+FLAG(period_since, "since", 0, FLAG_TEXT, "TIME", "start of the period: a date, an RFC 3339 time or an age (90d)");
+FLAG(period_until, "until", 0, FLAG_TEXT, "TIME", "end of the period; a date includes that day, in UTC");
+FLAG(no_values, "no-values", 0, FLAG_SWITCH, NULL, "leave out the values, and whatever else the caller may not see");
 FLAG(record_limit, "limit", 0, FLAG_NUMBER, "N", "show the newest N records (default 1000)");
 FLAG(copy, "copy", 0, FLAG_TEXT, "DIR", "read a node's logs from this copy of its data directory; repeatable");
 
@@ -118,13 +122,32 @@ static const struct command compliance_commands[] = {
 		.arguments = "[FILE...]",
 		.argument_max = ARGUMENTS_MAX,
 		.complete = COMPLETE_FILE,
-		.summary = "report past and current replica locations for each policy",
-		.detail = "Reads the ledgers from every node, or from the given files (DATA/ledger/*.led).\n"
-			  "--file writes an HTML page. Exit 15: no ledger covers some period of a node.",
-		.example = "domctl report residency --file report.html",
-		.flags = FLAGS(&flag_file, &flag_gaps_since, &flag_copy, &flag_cas, &flag_heads),
+		.summary = "report where each policy's copies and backups were in a period",
+		.detail = "--file writes the report as one HTML page, and -o json has it as `report`. The table\n"
+			  "counts each node's replicas for all time. Reads every node's ledger, or the given\n"
+			  "files (DATA/ledger/*.led). With --until, exit 14 means that the period has exceptions,\n"
+			  "and 15 that its evidence has gaps. Otherwise, 14: a ledger has a finding from any time;\n"
+			  "15: no ledger covers some time of a node.",
+		.example = "domctl report residency --since 2027-01-01 --until 2027-03-31 --file q1.html",
+		.flags = FLAGS(&flag_page, &flag_period_since, &flag_period_until, &flag_copy, &flag_cas, &flag_heads),
 		.kind = "ResidencyReport",
 		.run = run_report_residency },
+	{ .noun = "report",
+		.verb = "subject",
+		.arguments = "SUBJECT",
+		.argument_min = 1,
+		.argument_max = 1,
+		.summary = "report one customer's data, locations, readers, backups and feeds",
+		.detail = "Needs an auditor's admin.crt and a client certificate in --certs. The client reads the\n"
+			  "data as `subject export` does, so residency rules apply and the reads are logged. The\n"
+			  "period is what the access logs keep, unless --since is given. Exit 1: the subject has no\n"
+			  "home; 14: a log failed verification; 15: the evidence has gaps. The report is written\n"
+			  "in these cases too.",
+		.example = "domctl report subject cust/42 --file cust-42.html",
+		.flags =
+			FLAGS(&flag_page, &flag_no_values, &flag_period_since, &flag_copy, &flag_cas, &flag_key_format),
+		.kind = "SubjectReport",
+		.run = run_report_subject },
 
 	{ .noun = "residency",
 		.verb = "scan",

@@ -4,16 +4,20 @@
  *	catalog  for each node: u64 ID, u8 whether its index can be read, and that or the error as bytes; then u64 0,
  *	         and the newest map as bytes, which are empty if there is none
  *	ledger   u64 sequence of the file's last record, then the file
- *	access   runs of blocks as bytes; then empty bytes, u64 next sequence or 0, and u64 log_expiry.allowed_us */
+ *	access   runs of blocks as bytes; then empty bytes, u64 next sequence or 0, and u64 log_expiry.allowed_us
+ *
+ * It also searches an archived access log for another node's console; see policy/access_log/find.h. */
 #include <stdlib.h>
 #include <string.h>
 
+#include "policy/access_log/find.h"
 #include "policy/backup/log_archive_rules.h"
 #include "server/node/backup/access.h"
 #include "server/node/backup/control.h"
 #include "server/node/backup/log_archiver.h"
 #include "server/node/core.h"
 #include "server/node/reply.h"
+#include "server/node/residency.h"
 #include "server/node/verbs.h"
 #include "storage/backup/log_objects.h"
 
@@ -29,6 +33,7 @@ struct archive_read {
 	uint64_t connection, request;
 	enum status (*read)(struct archive_read *read);
 	struct log_archive_request wanted;
+	uint64_t subject;    /* If not 0, only this subject's records are wanted. */
 	struct place region; /* Of an operator who asks. Its text is empty for anybody else. */
 	struct backup_access *access;
 	struct log_archive archive;
@@ -128,6 +133,40 @@ static void pack_blocks(void *answer, struct bytes blocks)
 	pack_bytes(answer, blocks);
 }
 
+struct archive_search {
+	struct log_find find;
+	struct log_encoder found;
+	bool intact;
+};
+
+static void search_blocks(void *arg, struct bytes blocks)
+{
+	struct archive_search *search = arg;
+
+	search->intact &= log_find_in_segment(&search->find, blocks, &search->found);
+}
+
+static enum status find_subject(struct archive_read *read, struct log_reading *reading)
+{
+	struct archive_search search = { .find = { .since_us = read->wanted.since_us, .subject = read->subject },
+		.intact = true };
+	uint8_t *body = malloc(REPLY_MAX);
+
+	if (body == NULL)
+		return backup_fail(&read->error, STATUS_NO_MEMORY, "the node is out of memory");
+	log_encoder_init(&search.found, body, REPLY_MAX);
+	reading->visit = search_blocks;
+	reading->arg = &search;
+	const enum status status = log_archive_read(&read->archive, reading);
+
+	pack_u64(&read->answer, reading->log->through_us);
+	pack_u64(&read->answer, reading->sequence);
+	pack_u8(&read->answer, search.intact);
+	pack_raw(&read->answer, body, search.found.body.size);
+	free(body);
+	return status;
+}
+
 static enum status read_access(struct archive_read *read)
 {
 	const struct log_archive_request *wanted = &read->wanted;
@@ -143,6 +182,8 @@ static enum status read_access(struct archive_read *read)
 	struct log_reading reading = { wanted->node, log, &read->access->policy, wanted->since_us, expiry.due_us,
 		wanted->sequence, OBJECTS_PER_REPLY, pack_blocks, &read->answer };
 
+	if (read->subject != 0)
+		return find_subject(read, &reading);
 	status = log_archive_read(&read->archive, &reading);
 	pack_bytes(&read->answer, bytes_of(NULL, 0));
 	pack_u64(&read->answer, reading.sequence);
@@ -209,8 +250,8 @@ static enum status open_archive(struct archive_read *read, struct bytes body)
 	return STATUS_OK;
 }
 
-static void start_read(
-	struct node *node, const struct verb_call *call, enum status (*reader)(struct archive_read *read))
+static void start_read(struct node *node, const struct verb_call *call,
+	enum status (*reader)(struct archive_read *read), uint64_t subject)
 {
 	struct log_archiver *archiver = backup_control_state(node)->logs;
 
@@ -230,6 +271,7 @@ static void start_read(
 	if (node_access_roles(node, call->who) == ACCESS_ROLE_OPERATOR)
 		read->region = call->who->place;
 	read->read = reader;
+	read->subject = subject;
 	pack_init(&read->answer, answer, REPLY_MAX);
 	read->status = open_archive(read, call->body);
 	if (read->status == STATUS_OK)
@@ -240,15 +282,39 @@ static void start_read(
 
 void log_archive_catalog_requested(struct node *node, const struct verb_call *call)
 {
-	start_read(node, call, read_catalog);
+	start_read(node, call, read_catalog, 0);
 }
 
 void log_archive_ledger_requested(struct node *node, const struct verb_call *call)
 {
-	start_read(node, call, read_ledger);
+	start_read(node, call, read_ledger, 0);
 }
 
 void log_archive_access_requested(struct node *node, const struct verb_call *call)
 {
-	start_read(node, call, read_access);
+	start_read(node, call, read_access, 0);
+}
+
+/* As with a live log, records go only to a node that could hold them itself, and whose clients may read the keys. */
+void log_archive_find_requested(struct node *node, const struct verb_call *call)
+{
+	const struct cluster_map *map = node_map_in_force(node);
+	struct verb_call rest = *call;
+	struct log_archive_request wanted;
+	struct unpacker body;
+
+	unpack_init(&body, call->body);
+	const uint64_t subject = unpack_u64(&body);
+
+	rest.body = unpack_raw(&body, body.size - body.at);
+	if (call->who->role != PEER_NODE)
+		verb_reply_unknown(node, call);
+	else if (subject == 0 || !log_archive_request_decode(rest.body, &wanted))
+		verb_reply(node, call, STATUS_INVALID, "the request is malformed");
+	else if (!residency_allows_gateway(map, map_policy_by_name(map, wanted.policy_name), &call->who->place,
+			 RESIDENCY_STORE | RESIDENCY_READ))
+		verb_reply(node, call, STATUS_RESIDENCY_REFUSED,
+			"the asking node may not both store and read the policy's data");
+	else
+		start_read(node, &rest, read_access, subject);
 }

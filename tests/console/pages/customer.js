@@ -1,6 +1,7 @@
 // The Customer page, and the rights and places that its routes enforce. See ../browser.js.
 import { readFileSync, writeFileSync } from 'node:fs';
 import { check, View } from '../browser.js';
+import { check_reports } from '../reports.js';
 import { app, call, domctl, eventually, fits, http_of, scratch_file } from '../routes.js';
 
 const MARKUP = '<img src=x onerror=alert(1)>';
@@ -114,6 +115,7 @@ async function check_receipts(view) {
 
 export async function healthy(view) {
 	await check_routes();
+	await check_reports(view.browser);
 
 	const inside = await open_as(view, 'n1', tokens.support);
 	await look_up(inside, ALIAS, 'alias');
@@ -125,6 +127,8 @@ export async function healthy(view) {
 		row('Key names', `${ADA}/${MARKUP}`),
 		row('Readers and writers', 'client:app@eu-central-1'),
 		row('Records may be missing', 'us', 'withheld'),
+		row('Backups that may have the customer', 'eu/de'),
+		'[aria-label="Feeds that may have the customer"]',
 	);
 	await inside.lacks('main img', 'main code b', 'text=a secret value');
 	const traces = await inside.page.evaluate('JSON.stringify([location.href, document.title, localStorage, sessionStorage])');

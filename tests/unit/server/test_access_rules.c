@@ -132,6 +132,7 @@ static const struct {
 	{ "backup.list", "AUgen" },
 	{ "backup.logs.access", "AU" },
 	{ "backup.logs.catalog", "AUO" },
+	{ "backup.logs.find", "gen" },
 	{ "backup.logs.ledger", "AUO" },
 	{ "backup.progress", "AU" },
 	{ "backup.restore.clusters", "AU" },

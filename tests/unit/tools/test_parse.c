@@ -57,7 +57,7 @@ VERB(key_erase) VERB(subject_set) VERB(subject_show) VERB(subject_move) VERB(sub
 VERB(operation_show) VERB(operation_wait) VERB(operation_cancel) VERB(cert_create_ca) VERB(cert_create_node)
 VERB(cert_create_client) VERB(cert_create_admin) VERB(cert_request) VERB(cert_revoke) VERB(cert_rotate_ca) VERB(cert_list) VERB(cert_show) VERB(cert_verify)
 VERB(audit_heads) VERB(audit_show) VERB(audit_verify) VERB(audit_proof) VERB(audit_check) VERB(report_residency)
-VERB(audit_access) VERB(cert_publish_crl) VERB(cert_list_crls)
+VERB(report_subject) VERB(audit_access) VERB(cert_publish_crl) VERB(cert_list_crls)
 VERB(dev) VERB(cluster_prepare) VERB(cluster_up) VERB(cluster_restore) VERB(policy_delete)
 VERB(residency_scan) VERB(region_remove) VERB(debug_bundle) VERB(version) VERB(help) VERB(shell) VERB(completion) VERB(complete) VERB(docs) VERB(man)
 	/* clang-format on */

@@ -1,0 +1,380 @@
+/* See history.h. Each ledger is replayed through an audit of its own, which knows at every record whether the rules
+ * still allow the node's replicas. */
+#include "tools/report/history.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/array.h"
+#include "policy/ledger/backup.h"
+#include "tools/audit/stays.h"
+
+/* What a finding needs to know of the record that it names. */
+struct record_facts {
+	uint64_t time_us, policy, shard, replica;
+	bool is_backup;
+};
+
+struct forbidden_copy {
+	uint64_t policy, since_us;
+};
+
+struct replay {
+	struct history *history;
+	struct report *report;
+	const struct auditing *cluster;
+	const struct audited *node;
+	struct place region;
+	struct audit *audit;
+	struct stays stays;
+	struct record_facts *records; /* By sequence, less one. */
+	size_t record_count;
+	struct forbidden_copy *forbidden; /* The policies whose rules now exclude replicas that the node still has. */
+	size_t forbidden_count;
+};
+
+static struct place region_place(const struct place *node)
+{
+	return place_depth(node) > 2 ? place_prefix(node, place_depth(node) - 2) : *node;
+}
+
+const struct policy_history *history_find(const struct history *history, const char *policy)
+{
+	for (size_t i = 0; i < history->count; i++)
+		if (strcmp(history->policies[i].name, policy) == 0)
+			return &history->policies[i];
+	return NULL;
+}
+
+static struct policy_history *policy_named(struct history *history, const char *name)
+{
+	const struct policy_history *known = history_find(history, name);
+
+	if (known != NULL)
+		return &history->policies[known - history->policies];
+	if (!ARRAY_APPEND(history->policies, history->count, (struct policy_history){ .purges = 0 }))
+		abort();
+	snprintf(history->policies[history->count - 1].name, POLICY_NAME_MAX, "%s", name);
+	return &history->policies[history->count - 1];
+}
+
+/* A record of a policy whose rules are missing is a finding, and so a gap. */
+static struct policy_history *policy_of(const struct replay *replay, uint64_t id)
+{
+	const char *name = audit_policy_name(&replay->node->chain, id);
+
+	return policy_named(replay->history, name[0] != '\0' ? name : "(unknown)");
+}
+
+static void add_episode(struct policy_history *policy, struct episode added)
+{
+	const bool is_transfer = added.kind == EPISODE_SUBJECTS_SENT || added.kind == EPISODE_KEYS_SENT;
+
+	for (size_t i = policy->episode_count; i-- > 0;) {
+		struct episode *known = &policy->episodes[i];
+
+		if (known->kind != added.kind || !place_equal(&known->place, &added.place) ||
+			strcmp(known->detail, added.detail) != 0 ||
+			!(is_transfer || intervals_overlap(known->time, added.time)))
+			continue;
+		added.time = interval_union(added.time, known->time);
+		*known = policy->episodes[--policy->episode_count];
+	}
+	if (!ARRAY_APPEND(policy->episodes, policy->episode_count, added))
+		abort();
+}
+
+static void note(const struct replay *replay, uint64_t policy, struct episode episode, const char *detail)
+{
+	if (episode.time.until_us < episode.time.from_us) /* The node's clock was set back. */
+		episode.time = (struct interval){ episode.time.until_us, episode.time.from_us };
+	snprintf(episode.detail, sizeof(episode.detail), "%s", detail);
+	if (intervals_overlap(episode.time, replay->report->period))
+		add_episode(policy_of(replay, policy), episode);
+}
+
+/* When whatever is still open in the node's ledger ends. */
+static uint64_t end_of_node(const struct replay *replay)
+{
+	return replay->node->gone_us != 0 ? replay->node->gone_us : TIME_OPEN;
+}
+
+static uint64_t end_of_stay(const struct replay *replay, const struct stay *stay)
+{
+	return stay->purged_us != 0 ? stay->purged_us : end_of_node(replay);
+}
+
+static void take_rules(const struct replay *replay, const struct ledger_record *record)
+{
+	struct rule_version added = { .cluster = replay->cluster, .time = { record->time_us, TIME_OPEN } };
+	struct unpacker unpacker;
+
+	unpack_init(&unpacker, record->body);
+	if (policy_decode(&unpacker, &added.rules) != STATUS_OK)
+		return;
+	struct policy_history *policy = policy_named(replay->history, added.rules.name);
+
+	for (size_t i = 0; i < policy->version_count; i++) {
+		struct rule_version *known = &policy->versions[i];
+
+		if (known->cluster == added.cluster && known->rules.epoch == added.rules.epoch) {
+			known->time = interval_union(known->time, added.time);
+			return;
+		}
+	}
+	if (!ARRAY_APPEND(policy->versions, policy->version_count, added))
+		abort();
+}
+
+static void end_forbidden(struct replay *replay, size_t at, uint64_t time_us)
+{
+	const struct forbidden_copy copy = replay->forbidden[at];
+
+	replay->forbidden[at] = replay->forbidden[--replay->forbidden_count];
+	note(replay, copy.policy,
+		(struct episode){ EPISODE_AWAITING_REMOVAL, replay->region, .time = { copy.since_us, time_us } }, "");
+}
+
+static void track_forbidden(struct replay *replay, uint64_t policy, uint64_t time_us)
+{
+	uint32_t count;
+	const struct audit_replica *replicas = audit_replicas(replay->audit, &count);
+	bool forbidden = false;
+	size_t at = 0;
+
+	for (uint32_t i = 0; i < count; i++)
+		forbidden |= replicas[i].policy == policy && !replicas[i].witness && replicas[i].forbidden_us != 0;
+	while (at < replay->forbidden_count && replay->forbidden[at].policy != policy)
+		at++;
+	if (!forbidden && at < replay->forbidden_count)
+		end_forbidden(replay, at, time_us);
+	else if (forbidden && at == replay->forbidden_count &&
+		 !ARRAY_APPEND(replay->forbidden, replay->forbidden_count, (struct forbidden_copy){ policy, time_us }))
+		abort();
+}
+
+static void take_transfer(const struct replay *replay, const struct ledger_record *record, uint64_t policy)
+{
+	if (ledger_record_is_backup(record))
+		note(replay, policy,
+			(struct episode){ EPISODE_BACKUP, record->place, .time = { record->time_us, TIME_OPEN } }, "");
+	else if (record->policy != policy) /* Otherwise a shard was split or merged. */
+		note(replay, policy,
+			(struct episode){ record->last == 0 ? EPISODE_SUBJECTS_SENT : EPISODE_KEYS_SENT,
+				region_place(&record->place), .time = { record->time_us, record->time_us } },
+			audit_policy_name(&replay->node->chain, record->policy));
+}
+
+static void take_record(void *arg, const struct chain *chain, const struct ledger_record *record, struct bytes encoded,
+	const struct ledger_position *behind)
+{
+	struct replay *replay = arg;
+	const size_t size = audit_size_needed(replay->audit);
+
+	(void)chain, (void)encoded, (void)behind;
+	if (size != 0) {
+		void *memory = realloc(replay->audit, size);
+
+		if (memory == NULL)
+			abort();
+		replay->audit = audit_grown(memory);
+	}
+	audit_record(replay->audit, record);
+	stays_take(&replay->stays, record);
+	const bool is_backup = ledger_record_is_backup(record);
+	const struct stay *stay =
+		is_backup || record->shard == 0 ? NULL : stays_find(&replay->stays, record->shard, record->replica);
+	const uint64_t policy = is_backup ? record->first : stay != NULL ? stay->policy : record->policy;
+
+	while (replay->record_count < record->sequence)
+		if (!ARRAY_APPEND(replay->records, replay->record_count,
+			    (struct record_facts){
+				    record->time_us, policy, record->shard, record->replica, is_backup }))
+			abort();
+	if (replay->history->first_us == 0 || record->time_us < replay->history->first_us)
+		replay->history->first_us = record->time_us;
+	if (record->kind == LEDGER_POLICY)
+		take_rules(replay, record);
+	if (record->kind == LEDGER_POLICY || record->kind == LEDGER_PURGED)
+		track_forbidden(replay, policy, record->time_us);
+	if (record->kind == LEDGER_KEYS_SENT)
+		take_transfer(replay, record, policy);
+}
+
+static void take_stay(const struct replay *replay, const struct stay *stay)
+{
+	if (stay->policy == 0 || stay->witness)
+		return;
+	note(replay, stay->policy,
+		(struct episode){
+			EPISODE_COPY, replay->region, .time = { stay->created_us, end_of_stay(replay, stay) } },
+		"");
+	if (stay->purged_us == 0 ||
+		!intervals_overlap((struct interval){ stay->purged_us, stay->purged_us }, replay->report->period))
+		return;
+	struct policy_history *policy = policy_of(replay, stay->policy);
+
+	policy->purges++;
+	if (stay->purged_us > stay->removed_us && stay->purged_us - stay->removed_us > policy->longest_purge_us)
+		policy->longest_purge_us = stay->purged_us - stay->removed_us;
+}
+
+/* Returns false if the finding is about the ledger rather than the data. Data that went to a forbidden place counts
+ * for as long as it may have stayed there. */
+static bool take_exception(const struct replay *replay, const json_t *finding, const struct record_facts *record)
+{
+	const char *kind = field_text(finding, "finding");
+	const struct stay *stay = record->is_backup ? NULL : stays_find(&replay->stays, record->shard, record->replica);
+	struct episode episode = { .place = replay->region,
+		.time = { record->time_us, stay != NULL ? end_of_stay(replay, stay) : TIME_OPEN } };
+
+	if (strcmp(kind, audit_kind_name(AUDIT_AGAINST_RULES)) == 0) {
+		episode.kind = EPISODE_AGAINST_RULES;
+	} else if (strcmp(kind, audit_kind_name(AUDIT_UNRECORDED)) == 0) {
+		episode.kind = EPISODE_UNRECORDED;
+	} else if (strcmp(kind, audit_kind_name(AUDIT_LATE)) == 0) {
+		episode.kind = EPISODE_LATE;
+		episode.time = interval_of(finding);
+		if (episode.time.until_us == TIME_OPEN)
+			episode.time.until_us = end_of_node(replay);
+	} else {
+		return false;
+	}
+	if (record->policy != 0)
+		note(replay, record->policy, episode, field_text(finding, "what"));
+	return record->policy != 0;
+}
+
+/* A repaired ledger casts doubt only on the time before its repair. */
+static void take_finding(const struct replay *replay, const json_t *finding)
+{
+	const uint64_t sequence = field_u64(finding, "sequence");
+	const struct record_facts *record =
+		sequence != 0 && sequence <= replay->record_count ? &replay->records[sequence - 1] : NULL;
+	const bool repaired = record != NULL && strcmp(field_text(finding, "finding"), audit_kind_name(AUDIT_GAP)) == 0;
+
+	if (record != NULL && take_exception(replay, finding, record))
+		return;
+	report_add_gap(replay->report,
+		(struct report_gap){ "ledger-damaged", true, { 0, repaired ? record->time_us : end_of_node(replay) },
+			field_text(finding, "what") },
+		"The ledger of server %s failed verification, so it may have been damaged or altered.",
+		replay->node->chain.place.text);
+}
+
+static void ignore_finding(void *arg, const struct audit_finding *finding)
+{
+	(void)arg, (void)finding;
+}
+
+static void replay_ledger(struct replay *replay)
+{
+	const struct chain *chain = &replay->node->chain;
+	void *memory = malloc(audit_size());
+
+	if (memory == NULL)
+		abort();
+	replay->audit = audit_init(memory, &chain->place, ignore_finding, NULL);
+	chain_records(chain, take_record, replay);
+	while (replay->forbidden_count > 0)
+		end_forbidden(replay, 0, end_of_node(replay));
+	for (size_t i = 0; i < replay->stays.count; i++)
+		take_stay(replay, &replay->stays.at[i]);
+}
+
+/* Without the node's ledger, the map still shows which copies the node has now. */
+static void note_missing_ledger(const struct replay *replay)
+{
+	const struct audited *node = replay->node;
+	const struct cluster_map *map = node->gone_us == 0 ? replay->cluster->map : NULL;
+	struct report_gap gap = { "unreachable", true, { node->gap_from_us, end_of_node(replay) }, node->why };
+	const char *state = "could not be reached";
+
+	if (node->chain.unknown_ca_at != 0) {
+		gap.kind = "unverified";
+		state = "has a signature that cannot be verified";
+	} else if (replay->cluster->ancestor != NULL) {
+		gap.kind = "restored";
+		state = "belonged to an earlier database that this one was restored from";
+	} else if (node->gone_us != 0) {
+		gap.kind = "retired";
+		state = "has been retired";
+	}
+	report_add_gap(replay->report, gap, "Server %s %s. There is no reliable record of what it stored in this time.",
+		node->chain.place.text, state);
+	for (uint32_t i = 0; !node->read && map != NULL && i < map->policy_count; i++)
+		if (map_node_has_copy(map, map->policies[i].id, node->node))
+			add_episode(policy_named(replay->history, map->policies[i].name),
+				(struct episode){ EPISODE_COPY, replay->region, .time = { 0, TIME_OPEN } });
+}
+
+static void read_node(struct replay replay)
+{
+	const json_t *findings = replay.node->chain.findings;
+
+	replay.region = region_place(&replay.node->chain.place);
+	if (replay.node->read)
+		replay_ledger(&replay);
+	for (size_t i = 0; i < json_array_size(findings); i++)
+		take_finding(&replay, json_array_get(findings, i));
+	if (replay.node->has_gap)
+		note_missing_ledger(&replay);
+	free(replay.audit);
+	free(replay.records);
+	free(replay.forbidden);
+	stays_free(&replay.stays);
+}
+
+static int compare_names(const void *a, const void *b)
+{
+	return strcmp(((const struct policy_history *)a)->name, ((const struct policy_history *)b)->name);
+}
+
+static int compare_episodes(const void *a, const void *b)
+{
+	const struct episode *left = a, *right = b;
+
+	return ARRAY_ORDER(left->time.from_us, right->time.from_us);
+}
+
+/* Within a cluster, epochs give the order even if the nodes' clocks disagree. */
+static int compare_versions(const void *a, const void *b)
+{
+	const struct rule_version *left = a, *right = b;
+	const struct ancestor *first = left->cluster->ancestor, *second = right->cluster->ancestor;
+
+	if (left->cluster == right->cluster)
+		return ARRAY_ORDER(left->rules.epoch, right->rules.epoch);
+	return ARRAY_ORDER(
+		first != NULL ? first->restored_us : TIME_OPEN, second != NULL ? second->restored_us : TIME_OPEN);
+}
+
+void history_read(struct history *history, const struct auditing *auditing, struct report *report)
+{
+	*history = (struct history){ 0 };
+	for (const struct auditing *cluster = auditing; cluster != NULL; cluster = cluster->next) {
+		for (const struct audited *node = cluster->at; node < cluster->at + cluster->count; node++)
+			read_node((struct replay){
+				.history = history, .report = report, .cluster = cluster, .node = node });
+		if (cluster->forgotten_us != 0)
+			report_add_gap(report,
+				(struct report_gap){ "retired", true, { 0, cluster->forgotten_us }, NULL },
+				"The database no longer lists the servers that were retired in this time.");
+	}
+	ARRAY_SORT(history->policies, history->count, compare_names);
+	for (struct policy_history *policy = history->policies; policy < history->policies + history->count; policy++) {
+		ARRAY_SORT(policy->episodes, policy->episode_count, compare_episodes);
+		ARRAY_SORT(policy->versions, policy->version_count, compare_versions);
+		for (size_t i = 1; i < policy->version_count; i++)
+			policy->versions[i - 1].time.until_us = policy->versions[i].time.from_us;
+	}
+}
+
+void history_free(struct history *history)
+{
+	for (size_t i = 0; i < history->count; i++) {
+		free(history->policies[i].episodes);
+		free(history->policies[i].versions);
+	}
+	free(history->policies);
+}

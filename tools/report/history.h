@@ -1,0 +1,54 @@
+/* What the nodes' ledgers say of each policy in a report's period, by region instead of by node and replica. A policy
+ * is identified by its name, which it keeps when its cluster is restored. */
+#ifndef DOMICILE_TOOLS_REPORT_HISTORY_H
+#define DOMICILE_TOOLS_REPORT_HISTORY_H
+
+#include "tools/audit/cmd_audit.h"
+#include "tools/report/report.h"
+
+enum episode_kind {
+	EPISODE_COPY,	       /* From a replica's creation until its bytes had left the disk. */
+	EPISODE_BACKUP,	       /* From the first write to a target. It stays open: ledgers do not record pruning. */
+	EPISODE_SUBJECTS_SENT, /* From the first transfer in the period to the last. */
+	EPISODE_KEYS_SENT,     /* The same, because a binding changed. */
+	/* The rest are exceptions. */
+	EPISODE_AGAINST_RULES,
+	EPISODE_UNRECORDED,
+	EPISODE_LATE,
+	EPISODE_AWAITING_REMOVAL, /* A copy remained after the rules had changed to exclude its place. */
+};
+
+struct episode {
+	enum episode_kind kind;
+	struct place place; /* A region or a backup target. Of a transfer, the region that received it. */
+	char detail[128];   /* The policy that received a transfer, or the audit's words for a finding. */
+	struct interval time;
+};
+
+struct rule_version {
+	struct policy rules;
+	const struct auditing *cluster; /* Epochs differ between a cluster and its ancestors. */
+	struct interval time;
+};
+
+struct policy_history {
+	char name[POLICY_NAME_MAX];
+	struct episode *episodes; /* By start. Those of one kind, place and detail do not overlap. */
+	size_t episode_count;
+	struct rule_version *versions; /* By start, including those outside the period. */
+	size_t version_count;
+	uint64_t purges, longest_purge_us; /* Of removed replicas. */
+};
+
+struct history {
+	struct policy_history *policies; /* By name. */
+	size_t count;
+	uint64_t first_us; /* Of the oldest record; 0 if there is none. */
+};
+
+/* Also adds the ledgers' gaps to the report. */
+void history_read(struct history *history, const struct auditing *auditing, struct report *report);
+void history_free(struct history *history);
+const struct policy_history *history_find(const struct history *history, const char *policy); /* NULL: none. */
+
+#endif

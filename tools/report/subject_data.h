@@ -1,0 +1,13 @@
+/* The part of a customer's report that is read as a client: the home, the keys and the aliases. The nodes apply the
+ * client's rights and place, and log the reads, as they do for an export. */
+#ifndef DOMICILE_TOOLS_REPORT_SUBJECT_DATA_H
+#define DOMICILE_TOOLS_REPORT_SUBJECT_DATA_H
+
+#include "tools/cli/session.h"
+#include "tools/report/report.h"
+
+/* Adds the members `home`, `erasure`, `keys` and `aliases` of docs/schema/SubjectReport.json. With --no-values, a
+ * missing certificate or right leaves a member null and adds a gap. Returns an exit code. */
+int subject_data_read(const struct invocation *invocation, struct bytes name, json_t *document, struct report *report);
+
+#endif

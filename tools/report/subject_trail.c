@@ -1,0 +1,238 @@
+/* See subject_trail.h. The logs have hashes of keys, so a key has a name only if the report could list it. */
+#include "tools/report/subject_trail.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/array.h"
+#include "policy/map/subject.h"
+#include "tools/cli/form.h"
+#include "tools/report/access_gaps.h"
+
+/* A record which shows that the subject was in a policy. */
+struct sighting {
+	uint64_t time_us;
+	const char *policy; /* A key of trail.policies. */
+};
+
+struct trail {
+	const json_t *keys;
+	const char *directory; /* The name of a directory policy that is not also a home; or "". */
+	json_t *names;	       /* The keys' names by their hashes in the cluster `hashed_for`. */
+	const struct ancestor *hashed_for;
+	json_t *accessors, *accesses; /* Rows by principal and place, and also by key. */
+	json_t *requests, *policies;
+	struct sighting *sightings;
+	size_t sighting_count;
+};
+
+static void hash_text(uint64_t hash, char out[17])
+{
+	snprintf(out, 17, "%016" PRIx64, hash);
+}
+
+static void hash_names(struct trail *trail, const struct access_query *query)
+{
+	json_decref(trail->names);
+	trail->names = json_object();
+	trail->hashed_for = query->ancestor;
+	for (size_t i = 0; i < json_array_size(trail->keys); i++) {
+		const json_t *key = json_array_get(trail->keys, i);
+		struct owned_bytes bytes = { 0 };
+		const char *why;
+		char hash[17];
+
+		if (!form_decode(FORM_BASE64, field_text(key, "key_b64"), &bytes, &why))
+			abort();
+		hash_text(hash_keyed(owned(&bytes), query->map->hash_secret).low, hash);
+		json_object_set(trail->names, hash, json_object_get(key, "key"));
+		free(bytes.data);
+	}
+}
+
+static json_t *actor_row(const struct log_actor *actor)
+{
+	json_t *row = json_object(), *place = access_actor_text(actor->place);
+
+	set(row, "principal", access_actor_text(actor->principal));
+	set_place(row, json_is_string(place) ? json_string_value(place) : "");
+	json_decref(place);
+	return row;
+}
+
+/* Counts the record in the row that equals `identity`, which it takes over. */
+static void count_in(json_t *rows, json_t *identity, const struct log_record *record)
+{
+	static const char *const counters[] = {
+		[CLASS_READS] = "reads", [CLASS_WRITES] = "writes", [CLASS_REFUSALS] = "refusals"
+	};
+	const char *counter = counters[access_class_of(record)];
+	struct interval time = { record->time_ms * 1000, record->time_ms * 1000 };
+	char *key = json_dumps(identity, JSON_COMPACT);
+	json_t *row = json_object_get(rows, key);
+
+	if (row == NULL) {
+		row = json_pack("{si si si}", "reads", 0, "writes", 0, "refusals", 0);
+		json_object_update(row, identity);
+		set(rows, key, row);
+	} else {
+		time = interval_union(time, (struct interval){ time_of(row, "from"), time_of(row, "until") });
+	}
+	set(row, counter, json_integer((json_int_t)field_u64(row, counter) + 1));
+	set_interval(row, time);
+	json_decref(identity);
+	free(key);
+}
+
+static void count_key_access(struct trail *trail, const struct access_query *query, const struct log_record *record)
+{
+	json_t *row = actor_row(&record->actor);
+	char hash[17];
+
+	if (trail->names == NULL || trail->hashed_for != query->ancestor)
+		hash_names(trail, query);
+	hash_text(record->key, hash);
+	json_t *name = json_object_get(trail->names, hash);
+
+	set(row, "key", json_incref(name));
+	set(row, "key_hash", name == NULL ? json_string(hash) : NULL);
+	count_in(trail->accesses, row, record);
+}
+
+static void add_request(struct trail *trail, const char *policy, const struct log_record *record)
+{
+	json_t *row = actor_row(&record->actor);
+
+	set(row, "time", json_time_us(record->time_ms * 1000));
+	set(row, "action", json_string(log_action_name(record->action)));
+	set(row, "outcome", json_string(log_outcome_name(record->outcome)));
+	set(row, "policy", json_string(policy));
+	json_array_append_new(trail->requests, row);
+}
+
+static void take_record(void *arg, const struct access_query *query, uint64_t id, const struct log_record *record)
+{
+	struct trail *trail = arg;
+	const char *name = access_query_policy_name(query, id), *policy = name[0] != '\0' ? name : "(deleted)";
+	const bool about_home = record->action == ACTION_LOOKUP || record->action == ACTION_SET_HOME;
+	const bool is_request = record->action == ACTION_MOVE || record->action == ACTION_ERASE;
+
+	count_in(trail->accessors, actor_row(&record->actor), record);
+	if (is_request)
+		add_request(trail, policy, record);
+	else if (!about_home)
+		count_key_access(trail, query, record);
+	if (about_home || record->outcome != OUTCOME_OK || strcmp(policy, trail->directory) == 0)
+		return;
+	if (json_object_get(trail->policies, policy) == NULL)
+		set(trail->policies, policy, json_true());
+	if (!ARRAY_APPEND(trail->sightings, trail->sighting_count,
+		    (struct sighting){ record->time_ms * 1000,
+			    json_object_iter_key(json_object_iter_at(trail->policies, policy)) }))
+		abort();
+}
+
+static int compare_sightings(const void *a, const void *b)
+{
+	return ARRAY_ORDER(((const struct sighting *)a)->time_us, ((const struct sighting *)b)->time_us);
+}
+
+/* The customer arrived after `possible.from_us`, and left before its end. */
+static void add_home(json_t *homes, const struct history *history, const char *name, struct interval recorded,
+	struct interval possible)
+{
+	const struct policy_history *policy = history_find(history, name);
+	json_t *home = json_pack("{ss s[]}", "policy", name, "countries");
+
+	set_interval(home, recorded);
+	for (size_t i = 0; policy != NULL && i < policy->episode_count; i++)
+		if (policy->episodes[i].kind == EPISODE_COPY && intervals_overlap(policy->episodes[i].time, possible))
+			append_country(json_object_get(home, "countries"), policy->episodes[i].place.text);
+	json_array_append_new(homes, home);
+}
+
+/* `present` is the policy of the present home, or "". */
+static json_t *home_rows(struct trail *trail, const struct history *history, const char *present)
+{
+	const struct sighting *seen = trail->sightings;
+	const size_t count = trail->sighting_count;
+	json_t *homes = json_array();
+
+	ARRAY_SORT(trail->sightings, trail->sighting_count, compare_sightings);
+	for (size_t first = 0, end; first < count; first = end) {
+		for (end = first; end < count && seen[end].policy == seen[first].policy;)
+			end++;
+		const bool stays = end == count && strcmp(seen[first].policy, present) == 0;
+
+		add_home(homes, history, seen[first].policy,
+			(struct interval){ seen[first].time_us, stays ? TIME_OPEN : seen[end - 1].time_us },
+			(struct interval){
+				first > 0 ? seen[first - 1].time_us : 0, end < count ? seen[end].time_us : TIME_OPEN });
+	}
+	if (present[0] != '\0' && (count == 0 || strcmp(seen[count - 1].policy, present) != 0))
+		add_home(homes, history, present, (struct interval){ 0, TIME_OPEN },
+			(struct interval){ count > 0 ? seen[count - 1].time_us : 0, TIME_OPEN });
+	return homes;
+}
+
+/* Rows that lack a field are equal in it. */
+static int compare_rows(const void *a, const void *b)
+{
+	static const char *const fields[] = { "time", "key_hash", "key", "principal", "place" };
+	int order = 0;
+
+	for (size_t i = 0; order == 0 && i < sizeof(fields) / sizeof(fields[0]); i++)
+		order = strcmp(field_text(*(json_t *const *)a, fields[i]), field_text(*(json_t *const *)b, fields[i]));
+	return order;
+}
+
+/* Takes over an array or object, and returns its values in order. */
+static json_t *sorted_rows(json_t *rows)
+{
+	json_t **values = NULL, *sorted = json_array();
+	size_t count = 0;
+	bool stored = true;
+
+	for (size_t i = 0; i < json_array_size(rows); i++)
+		stored &= ARRAY_APPEND(values, count, json_array_get(rows, i));
+	for (void *at = json_object_iter(rows); at != NULL; at = json_object_iter_next(rows, at))
+		stored &= ARRAY_APPEND(values, count, json_object_iter_value(at));
+	if (!stored)
+		abort();
+	ARRAY_SORT(values, count, compare_rows);
+	for (size_t i = 0; i < count; i++)
+		json_array_append(sorted, values[i]);
+	free(values);
+	json_decref(rows);
+	return sorted;
+}
+
+bool subject_trail_read(struct session *admin, const struct map_binding *binding, const struct history *history,
+	json_t *document, struct report *report)
+{
+	struct trail trail = { .keys = json_object_get(document, "keys"),
+		.directory = subject_may_live_in(binding, binding->directory)
+				     ? ""
+				     : policy_name_of(admin->map, binding->directory),
+		.accessors = json_object(),
+		.accesses = json_object(),
+		.requests = json_array(),
+		.policies = json_object() };
+	/* Without --since, records that have passed their `keep` are not a gap of the search. */
+	struct access_query query = { .session = admin,
+		.subject = admin->invocation->arguments[0],
+		.filter.since_us = flag_given(admin->invocation, "since") ? report->period.from_us : 0,
+		.consume = take_record,
+		.consume_arg = &trail };
+	const bool complete = report_search_access(&query, true, report);
+
+	set(document, "homes", home_rows(&trail, history, field_text(document, "home.policy")));
+	set(document, "requests", sorted_rows(trail.requests));
+	set(document, "accessors", sorted_rows(trail.accessors));
+	set(document, "accesses", sorted_rows(trail.accesses));
+	json_decref(trail.names);
+	json_decref(trail.policies);
+	free(trail.sightings);
+	return complete;
+}
