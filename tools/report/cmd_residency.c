@@ -10,7 +10,7 @@
 static int period_verdict(const struct invocation *invocation, const json_t *document)
 {
 	const char *result = field_text(document, "verdict.result"), *text = field_text(document, "verdict.text");
-	const char *fix = "the report lists them; write it with --file FILE or -o json";
+	const char *fix = "read the report of --file FILE or -o json";
 
 	if (strcmp(result, "compliant") == 0)
 		return EXIT_OK;

@@ -28,6 +28,8 @@ static const char *const basis[] = {
 	"logged.",
 	"A feed passes changes to another system. The database keeps no record of deleted feeds, or of what that "
 	"system did.",
+	"Backups are listed for the policies that the customer is recorded in, and for those that the customer could "
+	"belong to today and that the records do not rule out.",
 	NULL,
 };
 
@@ -222,7 +224,9 @@ static json_t *verdict_sentence(const json_t *document, size_t gaps)
 		held = json_string("It is unknown what the database holds on this customer now");
 	else if (field_text(document, "home.policy")[0] == '\0')
 		held = json_sprintf("The database has no customer of this name now%s",
-			json_array_size(json_object_get(document, "backups")) > 0 ? ", but backups may have" : "");
+			json_array_size(json_object_get(document, "backups")) > 0
+				? ", although backups may still have the data"
+				: "");
 	else if (!json_is_array(json_object_get(document, "keys")))
 		held = json_sprintf("The database holds this customer's data in %s", json_string_value(countries));
 	else

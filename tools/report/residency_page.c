@@ -51,8 +51,8 @@ static void write_erasures(FILE *out, const json_t *policy)
 	write_requests(out, policy, "subjects_to_erase", "erase");
 	if (purged > 0)
 		fprintf(out,
-			"<p>Servers erased %" PRIu64
-			" part%s of the data that they no longer needed, each within %" PRIu64 " second%s.</p>\n",
+			"<p>Servers erased a copy that they no longer needed %" PRIu64 " time%s, within %" PRIu64
+			" second%s.</p>\n",
 			purged, plural(purged), longest_s, plural(longest_s));
 	html_element(out, "p",
 		late ? "A deadline for deleted data was missed; see the exceptions."
