@@ -23,6 +23,7 @@
 #include "tools/erasure/report.h"
 
 enum { STATUS_TIMEOUT_MS = 2000 };
+enum { NOT_AN_ADMIN = -1 }; /* In place of an exit code. */
 
 struct subject_command {
 	const struct invocation *invocation;
@@ -184,11 +185,18 @@ static int report_dry_run(const struct subject_command *command)
 	return report(command);
 }
 
-/* A home can have a subject that the directory does not know, as after a lost quorum. It is then erased there. */
-static int purge_until_gone(const struct subject_command *command, dom_client *purger, struct purge_options *options)
+/* A home can have a subject that the directory does not know, as after a lost quorum. It is then erased there.
+ * Returns NOT_AN_ADMIN, and prints nothing, if the session's admin certificate lacks the role. */
+static int purge_until_gone(
+	const struct subject_command *command, const struct session *session, struct purge_options *options)
 {
+	dom_client *purger = session->client;
 	dom_call *call = client_purge(purger, options);
 
+	if (call != NULL && dom_call_wait(call) == DOM_ACCESS_DENIED && session->place.text[0] == '\0') {
+		dom_call_free(call);
+		return NOT_AN_ADMIN;
+	}
 	while (call != NULL && dom_call_wait(call) != DOM_OK && client_purge_found_in(call) != NULL) {
 		dom_call *erase = client_erase_subject_in(
 			command->session.client, name_of(command), client_purge_found_in(call), NULL);
@@ -213,8 +221,8 @@ static int purge_until_gone(const struct subject_command *command, dom_client *p
 /* Rewrites the files of `only`, or of every possible home but `except`: the directory does not record former homes.
  * Without an admin certificate, a move leaves out homes that this client may not write; client_purge() adds them to
  * an erasure. */
-static int purge(const struct subject_command *command, enum erase_kind kind, const struct policy *only,
-	const struct policy *except)
+static int purge_as(const struct subject_command *command, enum session_as as, enum erase_kind kind,
+	const struct policy *only, const struct policy *except)
 {
 	const struct cluster_map *map = command->session.map;
 	const struct map_binding *binding = command->subject.binding;
@@ -228,7 +236,7 @@ static int purge(const struct subject_command *command, enum erase_kind kind, co
 		.timeout_ms = erase_timeout_ms(command->invocation) };
 	struct session session;
 	struct site site;
-	int code = session_open(&session, command->invocation, AS_READER);
+	int code = session_open(&session, command->invocation, as);
 	const bool restricted = session.place.text[0] != '\0' && map_site(map, &session.place, &site);
 
 	for (unsigned i = 0; code == EXIT_OK && i < binding->among_count; i++) {
@@ -246,9 +254,18 @@ static int purge(const struct subject_command *command, enum erase_kind kind, co
 		code = fail(command->invocation, "DOM-R003", "there is no former home to erase",
 			"use an admin certificate, or a client that may write to the former home", NULL);
 	if (code == EXIT_OK)
-		code = purge_until_gone(command, session.client, &options);
+		code = purge_until_gone(command, &session, &options);
 	session_close(&session);
 	return code;
+}
+
+/* A data protection officer has an auditor's admin certificate beside the client's, and only the client may erase. */
+static int purge(const struct subject_command *command, enum erase_kind kind, const struct policy *only,
+	const struct policy *except)
+{
+	const int code = purge_as(command, AS_READER, kind, only, except);
+
+	return code == NOT_AN_ADMIN ? purge_as(command, AS_CLIENT, kind, only, except) : code;
 }
 
 static void print_erasure(const json_t *erasure)
