@@ -35,12 +35,23 @@ static uint64_t larger(uint64_t a, uint64_t b)
 	return a > b ? a : b;
 }
 
+static uint64_t smaller(uint64_t a, uint64_t b)
+{
+	return a < b ? a : b;
+}
+
+static uint64_t excess(uint64_t a, uint64_t b)
+{
+	return a - smaller(a, b);
+}
+
 static uint32_t share(uint64_t wanted, uint32_t max)
 {
 	return wanted > max ? max : (uint32_t)larger(wanted, SHARE_MIN);
 }
 
-struct connection_limits connection_limits_derive(const struct descriptor_demand *demand)
+/* Before the HTTP port takes more than its first share. `for_clients` is what that leaves for native clients. */
+static struct connection_limits first_shares(const struct descriptor_demand *demand, uint64_t *for_clients)
 {
 	uint64_t if_small = remaining(demand, SMALL_REPLICA_DESCRIPTORS);
 	uint64_t if_large = remaining(demand, LARGE_REPLICA_DESCRIPTORS);
@@ -56,15 +67,53 @@ struct connection_limits connection_limits_derive(const struct descriptor_demand
 
 	available -= admins + limits.handshakes + limits.http;
 	limits.redis = demand->redis ? share(available / 2, FRONT_END_MAX) : 0;
-	available -= limits.redis;
+	*for_clients = available - limits.redis;
+	limits.clients = share(*for_clients, CLIENTS_MAX);
+	return limits;
+}
+
+struct connection_limits connection_limits_ceilings(const struct descriptor_demand *demand)
+{
+	uint64_t for_clients;
+
+	return first_shares(demand, &for_clients);
+}
+
+struct connection_limits connection_limits_derive(const struct descriptor_demand *demand)
+{
+	uint64_t available;
+	struct connection_limits limits = first_shares(demand, &available);
+
 	if (demand->http && available > CLIENTS_KEPT) {
 		const uint64_t both = available + limits.http;
 
 		limits.http = share(both - larger(available / 2, CLIENTS_KEPT), FRONT_END_MAX);
-		available = both - limits.http;
+		limits.clients = share(both - limits.http, CLIENTS_MAX);
 	}
-	limits.clients = share(available, CLIENTS_MAX);
 	return limits;
+}
+
+/* Moves up to `wanted` descriptors out of `lender`, and returns how many. */
+static uint32_t borrow(uint64_t *lender, uint64_t wanted)
+{
+	const uint64_t lent = smaller(*lender, wanted);
+
+	*lender -= lent;
+	return (uint32_t)lent;
+}
+
+void connection_limits_lend(struct connection_limits *limits, uint64_t *pool, const struct connection_limits *ceilings,
+	uint32_t clients_open, uint32_t redis_open)
+{
+	const uint64_t for_redis = smaller(redis_open, excess(ceilings->redis, limits->redis));
+	const uint64_t for_clients = smaller(clients_open, excess(ceilings->clients, limits->clients));
+	uint64_t http_spare = excess(limits->http, ceilings->http);
+
+	limits->redis += borrow(pool, for_redis);
+	const uint32_t from_pool = borrow(pool, for_clients), from_http = borrow(&http_spare, for_clients - from_pool);
+
+	limits->clients += from_pool + from_http;
+	limits->http -= from_http;
 }
 
 uint64_t connection_limits_replicas_max(const struct descriptor_demand *demand)

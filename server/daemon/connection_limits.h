@@ -25,6 +25,14 @@ struct connection_limits {
 };
 
 struct connection_limits connection_limits_derive(const struct descriptor_demand *demand);
+/* What the native and Redis ports may grow to: their shares if table files had no pool, and HTTP only its first share.
+ */
+struct connection_limits connection_limits_ceilings(const struct descriptor_demand *demand);
+/* Gives each of those two ports one more slot for each of its open connections, up to its ceiling. The slots come from
+ * `pool`, the descriptors that are set aside for table files, and then from the HTTP port. So the limits never add up
+ * to more than before, and a port has room for its whole share of new connections until the next call. */
+void connection_limits_lend(struct connection_limits *limits, uint64_t *pool, const struct connection_limits *ceilings,
+	uint32_t clients_open, uint32_t redis_open);
 /* The most replicas with which the limits are not `starved`, but at least 1, for meta. Ignores demand->replicas. */
 uint64_t connection_limits_replicas_max(const struct descriptor_demand *demand);
 

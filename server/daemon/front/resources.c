@@ -158,10 +158,13 @@ void resources_update(struct resources *resources)
 
 	resources->demand = current_demand(server);
 	struct descriptor_demand outside_pool = resources->demand;
-	const uint64_t pool = table_files_pool(outside_pool.limit);
+	uint64_t pool = table_files_pool(outside_pool.limit);
 	outside_pool.limit -= pool;
 	struct connection_limits limits = connection_limits_derive(&outside_pool);
 	resources->replicas_max = connection_limits_replicas_max(&outside_pool);
+	const struct connection_limits ceilings = connection_limits_ceilings(&resources->demand);
+	connection_limits_lend(
+		&limits, &pool, &ceilings, resources->ports[PORT_NATIVE].open, resources->ports[PORT_REDIS].open);
 	descriptor_cache_set_limit(pool + limits.table_files);
 	resources->ports[PORT_NATIVE] = listener_limit_connections(server->listener, &limits);
 	if (server->web)

@@ -66,6 +66,33 @@ static void http_takes_nothing_from_redis_or_from_few_native_clients(void **stat
 	assert_in_range(limits.http + limits.clients - limits.redis, 256, 257);
 }
 
+static void busy_ports_grow_to_their_ceilings(void **state)
+{
+	(void)state;
+	for (uint64_t limit = 1024; limit <= 1 << 17; limit += limit / 2) {
+		for (unsigned ports = 0; ports < 4; ports++) {
+			struct descriptor_demand demand = { limit, 4, 10, 8, ports & 1, ports >> 1, 0 };
+			const struct connection_limits ceilings = connection_limits_ceilings(&demand);
+			struct connection_limits limits = { 0 };
+
+			demand.limit -= table_files_pool(limit);
+			for (unsigned second = 0; second < 5; second++) { /* Both ports are always full. */
+				const struct connection_limits open = limits, idle = connection_limits_derive(&demand);
+				uint64_t pool = table_files_pool(limit);
+
+				limits = idle;
+				connection_limits_lend(&limits, &pool, &ceilings, open.clients, open.redis);
+				assert_int_equal(total(limits) + pool, total(idle) + table_files_pool(limit));
+				assert_true(second > 0 || limits.http == idle.http);
+			}
+			assert_int_equal(limits.clients, ceilings.clients);
+			assert_int_equal(limits.redis, ceilings.redis);
+		}
+	}
+	assert_true(connection_limits_ceilings(&(struct descriptor_demand){ 8192, 4, 10, 2, true, false, 0 }).clients >
+		    6700);
+}
+
 static bool connects(struct guest *guest, const char *certificate, enum tls_alpn alpn)
 {
 	guest_begin(guest, certificate, alpn);
@@ -130,6 +157,7 @@ int main(void)
 		cmocka_unit_test(ports_leave_room_for_storage_and_peers),
 		cmocka_unit_test(a_high_limit_gives_each_port_its_maximum),
 		cmocka_unit_test(http_takes_nothing_from_redis_or_from_few_native_clients),
+		cmocka_unit_test(busy_ports_grow_to_their_ceilings),
 		cmocka_unit_test(a_full_port_admits_administrators_and_peers),
 		cmocka_unit_test(exhaustion_is_not_reported_as_a_disk_fault),
 	};
