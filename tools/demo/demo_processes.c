@@ -262,10 +262,32 @@ static void http_url(const struct demo *demo, uint32_t region, char *out, size_t
 	snprintf(out, capacity, "http://%s", demo->nodes[at].http);
 }
 
+/* A client prefers a variable such as DOMCTL_ENDPOINT_EU_WEST_1, so an inherited one would lead it to another cluster.
+ */
+static void unset_regional_variables(void)
+{
+	static const char *const prefixes[] = { "DOMCTL_ENDPOINT_", "DOMCTL_CERTS_", "DOMCTL_AS_REGION_",
+		"REDIS_URL_" };
+
+	for (size_t i = 0; i < sizeof(prefixes) / sizeof(prefixes[0]); i++) {
+		for (size_t at = 0; environ[at] != NULL;) {
+			const char *entry = environ[at];
+			char name[256];
+
+			snprintf(name, sizeof(name), "%.*s", (int)strcspn(entry, "="), entry);
+			if (strncmp(name, prefixes[i], strlen(prefixes[i])) == 0)
+				unsetenv(name);
+			at += environ[at] == entry;
+		}
+	}
+}
+
 static void set_environment(const struct demo *demo)
 {
 	char endpoints[1024], url[ADDRESS_TEXT_MAX + 8];
 
+	if (demo->options.serve_only)
+		unset_regional_variables();
 	for (uint32_t i = 0; i < demo->topology.region_count; i++) {
 		const char *region = demo->topology.regions[i].name;
 

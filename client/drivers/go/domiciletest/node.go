@@ -4,6 +4,7 @@ package domiciletest
 import (
 	"bufio"
 	"context"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -53,6 +54,15 @@ func Start(t testing.TB, policies string) *Node {
 		environment[name] = lines.Text()
 	}
 	t.Cleanup(stop)
+	// A client prefers a variable such as DOMCTL_ENDPOINT_EU_WEST_1, which may name a real cluster.
+	for _, entry := range os.Environ() {
+		inherited, _, _ := strings.Cut(entry, "=")
+		for _, name := range variables {
+			if strings.HasPrefix(inherited, name+"_") {
+				environment[inherited] = environment[name]
+			}
+		}
+	}
 	certs := environment["DOMCTL_CERTS"]
 	return &Node{Environment: environment, Config: domicile.Config{
 		Endpoints: []string{environment["DOMCTL_ENDPOINT"]},

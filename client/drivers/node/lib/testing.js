@@ -47,6 +47,11 @@ async function startTestNode(options) {
 		await close();
 		throw new CannotConnectError(`cannot start a test node:\n${errors}`);
 	}
+	// A client prefers a variable such as DOMCTL_ENDPOINT_EU_WEST_1, which may name a real cluster.
+	for (const inherited of Object.keys(process.env)) {
+		const name = VARIABLES.find((variable) => inherited.startsWith(`${variable}_`));
+		if (name) environment[inherited] = environment[name];
+	}
 	const certs = environment.DOMCTL_CERTS;
 	return {
 		environment,

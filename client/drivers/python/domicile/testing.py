@@ -46,6 +46,9 @@ class Node:
             if not all(self.environment.values()):
                 self._process.wait()
                 raise CannotConnectError(f"cannot start a test node:\n{log.read_text()}")
+            # A client prefers a variable such as DOMCTL_ENDPOINT_EU_WEST_1, which may name a real cluster.
+            self.environment.update({inherited: self.environment[name] for name in _VARIABLES
+                                     for inherited in os.environ if inherited.startswith(name + "_")})
         except BaseException:
             self.close()
             raise

@@ -64,6 +64,9 @@ public final class TestNode implements AutoCloseable {
                     throw new IOException(Files.readString(log));
                 }
                 environment.put(name, value);
+                // A client prefers a variable such as DOMCTL_ENDPOINT_EU_WEST_1, which may name a real cluster.
+                System.getenv().keySet().stream().filter(inherited -> inherited.startsWith(name + "_"))
+                        .forEach(inherited -> environment.put(inherited, value));
             }
         }
     }
