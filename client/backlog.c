@@ -27,13 +27,30 @@ static uint64_t bytes_of_call(const struct dom_call *call)
 	return call->area_size > CALL_BYTES_MIN ? call->area_size : CALL_BYTES_MIN;
 }
 
-/* A call that the loop makes is part of one that was admitted, or comes from a callback, and so is never refused. */
-bool backlog_has_room(const struct dom_client *client, size_t size)
+void backlog_note_progress(struct dom_client *client)
+{
+	if (atomic_load_explicit(&client->full_since_ns, memory_order_relaxed) != 0)
+		client->full_since_ns = 0;
+}
+
+/* A burst of any size waits for a cluster that works. The limit only keeps an outage from filling the memory. A call
+ * that the loop makes is part of one that was admitted, or comes from a callback, and so is never refused. */
+bool backlog_has_room(struct dom_client *client, size_t size, uint32_t timeout_ms)
 {
 	const uint64_t permits = client->in_flight_max > IN_FLIGHT_MAX ? client->in_flight_max : IN_FLIGHT_MAX;
 	const uint64_t held = atomic_load_explicit(&client->bytes_in_flight, memory_order_relaxed);
+	uint64_t since_ns = 0;
 
-	return held == 0 || held + size <= permits * BYTES_PER_PERMIT || client->closing || dom_client_forked(client) ||
+	if (held == 0 || held + size <= permits * BYTES_PER_PERMIT) {
+		if (held <= permits * BYTES_PER_PERMIT / 2) /* Calls that time out make room, but are no progress. */
+			backlog_note_progress(client);
+		return true;
+	}
+	const uint64_t now_ns = client_now();
+	const uint64_t patience_ns = (uint64_t)(timeout_ms != 0 ? timeout_ms : client->timeout_ms) * MS_NS / 4;
+
+	return atomic_compare_exchange_strong(&client->full_since_ns, &since_ns, now_ns) ||
+	       now_ns < since_ns + patience_ns || client->closing || dom_client_forked(client) ||
 	       (queue_on_loop(&client->queue) && client->depth > 0);
 }
 

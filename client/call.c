@@ -128,6 +128,8 @@ static void count_end(const struct dom_call *call, enum status status)
 	if (status != STATUS_OK && status != STATUS_NOT_FOUND && status != STATUS_CONFLICT &&
 		status != STATUS_OUT_OF_BOUNDS)
 		count(call, CLIENT_STAT_CALLS_FAILED);
+	else if (call->counted)
+		backlog_note_progress(call->client);
 	if (status == STATUS_UNKNOWN_OUTCOME)
 		count(call, CLIENT_STAT_UNKNOWN_OUTCOMES);
 	if (status == STATUS_RESIDENCY_REFUSED)
@@ -211,6 +213,14 @@ void call_home(struct dom_call *call, const char *policy)
 			call, DOM_INVALID, "the home is empty or too long; name a policy from the binding's `among`");
 	else
 		memcpy(call->home, policy, strlen(policy) + 1);
+}
+
+dom_call *call_refuse_required_home(struct dom_call *call)
+{
+	if (call->home_required)
+		call_refuse(
+			call, DOM_INVALID, "options.require_home is valid only for writes that store keys or aliases");
+	return call;
 }
 
 void call_only_home(struct dom_call *call, const char *policy)

@@ -444,6 +444,16 @@ static void read_for(struct dom_call *call, const char *place)
 		call_refuse(call, DOM_INVALID, "options.read_for must be a place, such as eu/ie/eu-west-1");
 }
 
+static void require_home(struct dom_call *call, const dom_options *options)
+{
+	call->home_required = true;
+	call_home(call, options->require_home);
+	if (options->home)
+		call_refuse(call, DOM_INVALID, "options.home and options.require_home are both set; set only one");
+	if (!operation_is_write(call->operation) || call->operation == OPERATION_DELETE)
+		call_refuse_required_home(call);
+}
+
 /* What is wrong with the read level is said of writes too, and with the life of reads, which ignore it otherwise:
  * options may serve both. */
 static void with_options(struct dom_call *call, const dom_options *options)
@@ -470,6 +480,8 @@ static void with_options(struct dom_call *call, const dom_options *options)
 		actor_copy(&call->actor, options->actor);
 	if (options->home)
 		call_home(call, options->home);
+	if (options->require_home)
+		require_home(call, options);
 	if (options->written_for)
 		write_for(call, options->written_for);
 	if (options->read_for)
@@ -492,7 +504,7 @@ dom_call *client_call(dom_client *client, enum operation operation, struct bytes
 	struct bytes after, const dom_options *given)
 {
 	const dom_options options = client_options(given);
-	const bool has_room = backlog_has_room(client, key.size + value.size);
+	const bool has_room = backlog_has_room(client, key.size + value.size, options.timeout_ms);
 	struct dom_call *call = call_new(
 		client, &call_kind_single, key, has_room ? value : bytes_of(NULL, 0), after, options.timeout_ms);
 	if (!call)
@@ -500,7 +512,7 @@ dom_call *client_call(dom_client *client, enum operation operation, struct bytes
 	call->operation = (uint8_t)operation;
 	if (!has_room)
 		call_refuse(call, DOM_BUSY,
-			"this client's open calls have reached their memory limit; wait for some to complete");
+			"the cluster is not answering, and this client's open calls have reached their memory limit");
 	with_options(call, &options);
 	return call;
 }

@@ -287,6 +287,7 @@ struct dom_call {
 	bool erases;	       /* A scan or write that is a step of dom_erase(). */
 	bool skips_unreadable; /* See client_embed_scan_readable(). */
 	bool releases_alias;   /* As in struct coordinator_spec. */
+	bool home_required;    /* `home` is options.require_home. */
 	bool refused_by_node;  /* A node answered RESIDENCY_REFUSED. */
 	enum client_refusal refusal; /* See client_embed_refusal(). */
 	uint32_t limit, staleness_max_ms, staleness_ms, copies;
@@ -316,6 +317,7 @@ struct dom_call *call_new(struct dom_client *client, const struct call_kind *kin
 dom_call *call_refuse(struct dom_call *call, enum dom_status status, const char *message);
 void call_guard(struct dom_call *call, const char *policy); /* as options have it; NULL: none */
 void call_home(struct dom_call *call, const char *policy);
+dom_call *call_refuse_required_home(struct dom_call *call);	/* If it has one: for a call that would ignore it. */
 void call_only_home(struct dom_call *call, const char *policy); /* NULL or "": every policy. */
 /* To the loop, or at once when on it; or ended, when the client is closed or has too many. */
 dom_call *call_submit(struct dom_call *call);
@@ -369,9 +371,11 @@ void call_close(struct dom_call *call);
 void client_finish_writes(struct dom_client *client);
 
 /* backlog.c */
-bool backlog_admit(struct dom_call *call) MUST; /* False: the call waits, or has ended. */
-/* These three run on any thread. `size` counts the bytes of a new call's keys and values. */
-bool backlog_has_room(const struct dom_client *client, size_t size);
+bool backlog_admit(struct dom_call *call) MUST;	       /* False: the call waits, or has ended. */
+void backlog_note_progress(struct dom_client *client); /* The cluster has answered a call. */
+/* These three run on any thread. `size` counts the bytes of a new call's keys and values, and `timeout_ms` is its own.
+ */
+bool backlog_has_room(struct dom_client *client, size_t size, uint32_t timeout_ms);
 void backlog_add_bytes(const struct dom_call *call);
 void backlog_remove_bytes(const struct dom_call *call);
 void backlog_pass_permit(struct dom_client *client);
@@ -510,6 +514,7 @@ struct dom_client {
 	uint32_t writes_finishing; /* Open calls that have `delays_shutdown`. */
 	_Atomic uint32_t in_flight;
 	_Atomic uint64_t bytes_in_flight; /* Of the counted calls; 0 without DOM_CONNECT_BACKLOG. */
+	_Atomic uint64_t full_since_ns;	  /* Since when that has been over its limit with no call answered; else 0. */
 	_Atomic bool has_overflowed;	  /* A call has failed because of in_flight_max. */
 	uint32_t in_flight_max, timeout_ms, connect_timeout_ms;
 	uint64_t connect_flags; /* DOM_CONNECT_* */

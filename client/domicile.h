@@ -86,7 +86,8 @@ typedef void dom_log_fn(void *arg, enum dom_log_level level, const char *message
 /* Keep trying until connect_timeout_ms, instead of failing once every endpoint has been tried. */
 #define DOM_CONNECT_WAIT 2U
 /* A call above in_flight_max waits its turn, and ends with DOM_BUSY only after half of its timeout. It ends so at once
- * if the open calls would hold over 512 MiB, or over 128 KiB times in_flight_max if that is more. */
+ * if the open calls hold over 512 MiB (or 128 KiB times in_flight_max, if that is more) and the cluster has answered
+ * none for a quarter of its timeout. */
 #define DOM_CONNECT_BACKLOG 4U
 
 typedef struct {
@@ -127,6 +128,8 @@ typedef struct {
 	const char *home;
 	const char *read_for;	       /* Reads of a key, prefix or subject: like written_for, with read_from. */
 	const struct dom_actor *actor; /* Reserved for the Redis and HTTP front ends; leave it NULL. */
+	/* Instead of `home`: the write also fails with DOM_POLICY_MISMATCH if one of its subjects has another home. */
+	const char *require_home;
 } dom_options;
 #define DOM_TTL_NONE UINT64_MAX /* as ttl_ms: for ever, whatever the policy says */
 
@@ -135,7 +138,7 @@ typedef struct {
 /* clang-format off */
 #if defined(__cplusplus) && __cplusplus >= 201103L
 #define DOM_CONNECT_OPTIONS { sizeof(dom_connect_options), {}, {}, {}, {}, {}, {}, {}, {}, {}, {}, {}, {}, {}, {}, {}, {} }
-#define DOM_OPTIONS { sizeof(dom_options), {}, {}, {}, {}, {}, {}, {}, {}, {}, {}, {}, {} }
+#define DOM_OPTIONS { sizeof(dom_options), {}, {}, {}, {}, {}, {}, {}, {}, {}, {}, {}, {}, {} }
 #else
 #define DOM_CONNECT_OPTIONS { .size = sizeof(dom_connect_options) }
 #define DOM_OPTIONS { .size = sizeof(dom_options) }
@@ -216,6 +219,9 @@ DOM_MUST dom_call *dom_scan(
 /* A scan with more choices. Zero the struct and set `size`; a field that is empty or 0 restricts nothing. */
 #define DOM_RANGE_REVERSE   1U /* From the greatest key down. Needs feature level 3. */
 #define DOM_RANGE_KEYS_ONLY 2U /* Rows have a key, version and expiry time; their value is empty and their size 0. */
+/* With `home`, under a `tag` binding: the prefix and bounds name no subject before their first {, so that part of them
+ * may be sent to the home. The scan then fetches only its own rows, instead of all earlier keys of the binding. */
+#define DOM_RANGE_INDEX 4U
 typedef struct {
 	size_t size;
 	dom_bytes prefix;

@@ -21,6 +21,7 @@ bool single_prepare(struct dom_call *call, uint64_t now_ns, struct operation_spe
 	spec->trace = call->trace;
 	spec->guard = call->policy[0] != '\0' ? call->policy : NULL;
 	spec->home = call->home[0] != '\0' ? call->home : NULL;
+	spec->home_required = call->home_required;
 	spec->task = call->task;
 	spec->policy = call->directory;
 	spec->map_epoch_min = call_map_epoch_min(call);

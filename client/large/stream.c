@@ -34,7 +34,8 @@ bool stream_init(struct stream *stream, dom_client *client, dom_bytes key, const
 		actor_copy(&stream->actor, own->actor);
 		own->actor = &stream->actor;
 	}
-	const char **texts[] = { &own->policy, &own->traceparent, &own->written_for, &own->home, &own->read_for };
+	const char **texts[] = { &own->policy, &own->traceparent, &own->written_for, &own->home, &own->read_for,
+		&own->require_home };
 	bool copied = name != NULL || !fits;
 	for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++)
 		copied = copy_text(texts[i]) && copied;
@@ -53,7 +54,7 @@ void stream_unref(struct stream *stream)
 	if (atomic_fetch_sub_explicit(&stream->refs, 1, memory_order_acq_rel) != 1)
 		return;
 	const void *owned[] = { own->policy, own->traceparent, own->written_for, own->home, own->read_for,
-		stream->key.data };
+		own->require_home, stream->key.data };
 	for (size_t i = 0; i < sizeof(owned) / sizeof(owned[0]); i++)
 		free((void *)owned[i]);
 	while (stream->count > 0)

@@ -510,6 +510,14 @@ struct operation_action operation_start(struct operation_machine *operation, con
 	return go_on(operation, now_ns);
 }
 
+/* What the node may see of a scan's prefix or bound. */
+static struct bytes sendable(const struct operation_machine *operation, struct bytes bytes, uint64_t node)
+{
+	if (operation->spec.scans_index)
+		return router_sendable_in_index(operation->router, bytes, operation->spec.policy, node);
+	return router_sendable(operation->router, bytes, node);
+}
+
 void operation_message(
 	const struct operation_machine *operation, uint64_t node, uint64_t now_ns, struct message *message)
 {
@@ -536,9 +544,8 @@ void operation_message(
 		.timeout_ms = left_ms == 0	     ? 1
 			      : left_ms > UINT32_MAX ? UINT32_MAX
 						     : (uint32_t)left_ms,
-		.key = planned ? router_sendable(operation->router, spec->key, node) : spec->key,
-		.after = planned && !spec->after_is_own ? router_sendable(operation->router, spec->after, node)
-							: spec->after,
+		.key = planned ? sendable(operation, spec->key, node) : spec->key,
+		.after = planned && !spec->after_is_own ? sendable(operation, spec->after, node) : spec->after,
 		.value = spec->value,
 		.listing = spec->listing,
 		.txn_step = spec->txn_step,
@@ -547,7 +554,7 @@ void operation_message(
 	};
 	/* The beginning of an upper bound is no upper bound, so it is sent whole or not at all. */
 	if (planned && !spec->before_is_own &&
-		router_sendable(operation->router, spec->listing.before, node).size < spec->listing.before.size)
+		sendable(operation, spec->listing.before, node).size < spec->listing.before.size)
 		message->ask.listing.before = bytes_of(NULL, 0);
 	if (is_write(operation)) {
 		message->ask.client = spec->ticket.client;

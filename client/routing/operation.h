@@ -63,6 +63,8 @@ struct operation_spec {
 	bool separable;	    /* TXN: rather INVALID than wait for a key that moves; also on a conflict */
 	bool after_is_own;  /* SCAN: `after` is a key that this policy returned, so it is sent whole. */
 	bool before_is_own; /* The same for listing.before. */
+	bool scans_index;   /* SCAN: the prefix and bounds are sent as router_sendable_in_index() allows. */
+	bool home_required; /* It finishes with POLICY_MISMATCH unless `home` is or becomes the subject's home. */
 	/* TXN: it finishes with STALE_MAP rather than go to another shard than `shard`, or wait at a fence, unless it
 	 * may have been proposed. `target` then says where the keys are. */
 	bool pinned;

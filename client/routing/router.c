@@ -282,13 +282,23 @@ enum status router_may_access(const struct router *router, uint64_t policy_id, b
 	return STATUS_RESIDENCY_REFUSED;
 }
 
+/* An application may name any place, and one outside the registered regions has no tags. A front end names the place
+ * of a login, which must be in a registered region like that of a certificate. */
+static bool site_of_party(const struct router *router, const struct place *place, struct site *site)
+{
+	if (map_resolve_site(router->in_use.map, place, site))
+		return true;
+	*site = (struct site){ .place = *place };
+	return !router->gateway;
+}
+
 enum status router_may_write_for(
 	const struct router *router, uint64_t policy_id, const struct place *place, char why[ROUTER_WHY_MAX])
 {
 	const struct policy *policy = map_policy_find(router->in_use.map, policy_id);
 	struct site site;
 	assert(policy);
-	if (map_resolve_site(router->in_use.map, place, &site) && policy_may_write(policy, &site))
+	if (site_of_party(router, place, &site) && policy_may_write(policy, &site))
 		return STATUS_OK;
 	say(why, (const char *[]){ "policy ", policy->name, " does not allow writes from ", place->text, NULL });
 	return STATUS_RESIDENCY_REFUSED;
@@ -314,7 +324,7 @@ enum status router_may_read_for(
 	const struct policy *policy = map_policy_find(router->in_use.map, policy_id);
 	struct site site;
 	assert(policy);
-	if (map_resolve_site(router->in_use.map, place, &site) && policy_may_read(policy, &site))
+	if (site_of_party(router, place, &site) && policy_may_read(policy, &site))
 		return STATUS_OK;
 	say(why, (const char *[]){ "policy ", policy->name, " does not allow reads from ", place->text, NULL });
 	return STATUS_RESIDENCY_REFUSED;
@@ -455,6 +465,20 @@ struct bytes router_sendable(const struct router *router, struct bytes bytes, ui
 	if (binding && router_may_send(router, binding->policy, node))
 		return bytes;
 	return public_part(map, bytes);
+}
+
+/* LS1: the name of a subject begins at the brace, also if the bytes end before the tag does. */
+struct bytes router_sendable_in_index(const struct router *router, struct bytes bytes, uint64_t home, uint64_t node)
+{
+	const struct map_binding *binding = bytes.size > 0 ? map_binding_of(router->in_use.map, bytes) : NULL;
+
+	if (!binding || binding->subject != SUBJECT_BY_TAG || !subject_may_live_in(binding, home) ||
+		!router_may_send(router, home, node))
+		return router_sendable(router, bytes, node);
+	const uint8_t *begin = bytes.data;
+	const uint8_t *brace = memchr(begin + binding->prefix_size, '{', bytes.size - binding->prefix_size);
+
+	return brace ? bytes_of(begin, (size_t)(brace - begin)) : bytes;
 }
 
 /* --- in which order ----------------------------------------------------------------------------------- */

@@ -100,6 +100,8 @@ uint64_t router_policy_epoch(const struct router *router, uint64_t policy); /* o
 /* The longest beginning of `bytes` (a scan's prefix, or where it resumes) that may go to that node: all of it where the
  * policy that covers it allows the node's place, else only what an administrator's binding says anyway. */
 struct bytes router_sendable(const struct router *router, struct bytes bytes, uint64_t node);
+/* The same for a scan of an index in the policy `home`. Under a tag binding, that may see all before the first {. */
+struct bytes router_sendable_in_index(const struct router *router, struct bytes bytes, uint64_t home, uint64_t node);
 
 /* Leader hints: from what answers name. That a write succeeded says nothing of who leads. */
 void router_learn_leader(struct router *router, uint64_t shard, uint64_t node);

@@ -275,10 +275,12 @@ enum status subject_check_home(struct operation_machine *operation, uint64_t hom
 			(const char *[]){ "the subject's home, policy ", subject_policy_name(operation, home),
 				", is not in the binding's `among`; add it there", NULL })
 			.status;
-	if (asked->guard && strcmp(asked->guard, subject_policy_name(operation, home)) != 0)
+	const char *expected = asked->home_required && home != flow->wanted ? asked->home : asked->guard;
+
+	if (expected && strcmp(expected, subject_policy_name(operation, home)) != 0)
 		return subject_end(operation, STATUS_POLICY_MISMATCH,
 			(const char *[]){ "the subject's home is policy ", subject_policy_name(operation, home),
-				", not ", asked->guard, NULL })
+				", not ", expected, NULL })
 			.status;
 	const enum status status =
 		router_may_access(operation->router, home, operation_needs_write_access(asked), operation->text);

@@ -32,6 +32,7 @@ static struct listing *listing_new(const dom_range *range, uint8_t flags)
 	listing->start = keep(&to, range->start);
 	listing->end = keep(&to, range->end);
 	listing->flags = flags;
+	listing->of_index = (range->flags & DOM_RANGE_INDEX) != 0;
 	return listing;
 }
 
@@ -58,10 +59,12 @@ static enum dom_status check_range(const dom_range *range, struct bytes after, u
 {
 	if (range == NULL || range->size < sizeof(*range)) {
 		*why = "the range is missing, or its `size` is not set";
-	} else if ((range->flags & ~(DOM_RANGE_REVERSE | DOM_RANGE_KEYS_ONLY)) != 0) {
+	} else if ((range->flags & ~(DOM_RANGE_REVERSE | DOM_RANGE_KEYS_ONLY | DOM_RANGE_INDEX)) != 0) {
 		*why = "the range has an unknown flag";
 	} else if (range->flags != 0 && kind == LISTING_SUBJECTS) {
-		*why = "a subject list cannot be reversed or keys-only";
+		*why = "a subject list cannot be reversed, keys-only or an index";
+	} else if ((range->flags & DOM_RANGE_INDEX) != 0 && (range->home == NULL || range->home[0] == '\0')) {
+		*why = "a scan of an index needs a home";
 	} else if (range->cursor.size > (size_t)2 * CURSOR_SIZE_MAX) {
 		*why = "the cursor is too long to be one";
 	} else {
@@ -90,7 +93,7 @@ static dom_call *submit(
 		return call_submit(call_refuse(call, status, why));
 	call->limit = range->limit;
 	call_only_home(call, range->home);
-	call->state = listing_new(range, kind | (uint8_t)range->flags);
+	call->state = listing_new(range, kind | (uint8_t)(range->flags & ~DOM_RANGE_INDEX));
 	if (call->state == NULL)
 		call_refuse(call, DOM_NO_MEMORY, NULL);
 	return call_submit(call);
@@ -137,6 +140,14 @@ static uint64_t query_hash(const dom_call *call)
 	return hash64_seeded(call->key, hash);
 }
 
+/* Under the other kinds of subject binding, any text after the binding's prefix may be a name. */
+static bool may_be_index(const struct cluster_map *map, struct bytes prefix)
+{
+	const struct map_binding *binding = map_binding_of(map, prefix);
+
+	return binding != NULL && binding->subject == SUBJECT_BY_TAG;
+}
+
 static const char *map_refusal(const dom_call *call)
 {
 	const struct cluster_map *map = router_map(call->client->router);
@@ -147,6 +158,8 @@ static const char *map_refusal(const dom_call *call)
 		       "upgrade finalize`";
 	if ((flags & LISTING_SUBJECTS) != 0 && subject_binding_at(map, call->key) == NULL)
 		return "this is not the prefix of a subject binding; `domctl binding list` shows them";
+	if (listing_of(call)->of_index && !may_be_index(map, call->key))
+		return "an index must lie under a binding with `subject: tag`; `domctl binding list` shows them";
 	return NULL;
 }
 

@@ -7,6 +7,7 @@
 
 struct listing {
 	uint8_t flags;		  /* enum listing_flag */
+	bool of_index;		  /* DOM_RANGE_INDEX */
 	struct bytes start, end;  /* As in dom_range; in `memory`. */
 	struct cursor from;	  /* All zero for the first page; borrows from `memory`. */
 	char *next;		  /* The text of the next page's cursor; NULL if there is no such page. */

@@ -66,6 +66,7 @@ void scan_set_bounds(const struct dom_call *call, const struct part *part, struc
 	const bool own = part->in_home && part->cursor.size > 0;
 	const struct bytes position = part->cursor.size > 0 ? part->cursor : within_prefix(call, call->after);
 
+	spec->scans_index = listing->of_index;
 	spec->after = within_prefix(call, listing->start);
 	spec->listing =
 		(struct request_listing){ .before = within_prefix(call, listing->end), .flags = listing->flags };

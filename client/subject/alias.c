@@ -455,6 +455,8 @@ static dom_call *submit(dom_client *client, enum operation operation, dom_bytes 
 		return NULL;
 	if (status != DOM_OK)
 		return call_submit(call_refuse(call, status, why));
+	if (call->home_required)
+		return call_submit(call_refuse_required_home(call));
 	struct alias_call *state = subject_call_attach(call, 1) ? calloc(1, sizeof(*state)) : NULL;
 	if (state == NULL)
 		return call_submit(call_refuse(call, DOM_NO_MEMORY, NULL));

@@ -436,6 +436,8 @@ dom_call *dom_subject_set_many(
 	call->kind = &import_kind;
 	if (count > IMPORT_ROWS_MAX)
 		call_refuse(call, DOM_TOO_LARGE, "dom_subject_set_many takes at most 10,000 rows; use several calls");
+	else if (call->home_required)
+		call_refuse_required_home(call);
 	else if (call->policy[0] != '\0' || call->written_for)
 		call_refuse(
 			call, DOM_INVALID, "dom_subject_set_many takes neither options.policy nor options.written_for");

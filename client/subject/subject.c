@@ -102,6 +102,7 @@ dom_call *subject_task_call(dom_client *client, const struct call_kind *kind, en
 	call->staleness_max_ms = 0;
 	call->life_us = call->expires_us = 0;
 	call->home[0] = '\0';
+	call_refuse_required_home(call);
 	if (!fits)
 		call_refuse(call, DOM_TOO_LARGE, "the subject's name exceeds 4 KiB");
 	else if (subject.size == 0)

@@ -211,6 +211,7 @@ static void coordination_start(struct dom_call *call, uint64_t deadline_ns)
 						       .guard = call->policy[0] != '\0' ? call->policy : NULL,
 						       .written_for = call->written_for,
 						       .home = call->home[0] != '\0' ? call->home : NULL,
+						       .home_required = call->home_required,
 						       .deadline_ns = deadline_ns,
 						       .resend_margin_ns = call_resend_margin_ns(call),
 						       .trace = call->trace },

@@ -77,6 +77,7 @@ static bool start_commit(struct dom_call *call)
 	options.written_for = call->written_for != NULL ? call->written_for->text : NULL;
 	struct dom_call *commit = txn != NULL ? txn_builder_finish(txn, &options) : NULL;
 	if (commit != NULL) {
+		commit->home_required = call->home_required;
 		commit->life_us = call->life_us;
 		commit->expires_us = call->expires_us;
 		commit->trace = call->trace;

@@ -139,13 +139,13 @@ static bool admit(const struct http_request *request, struct alias_request *aske
 	return false;
 }
 
-static dom_call *start_call(const struct alias_request *asked, struct bytes home, dom_options options)
+static dom_call *start_call(const struct alias_request *asked, const struct http_request *request, dom_options options)
 {
 	const dom_bytes alias = { asked->alias, asked->alias_size }, subject = { asked->subject, asked->subject_size };
 	const struct visitor *visitor = visit_visitor(asked->visit);
 	const char *place = visitor->certified ? visitor->place.text : NULL;
 	dom_client *client = asked->http->client;
-	char policy[POLICY_NAME_MAX + 1]; /* A name that is cut short is still too long to match. */
+	struct home_fields home;
 
 	options.actor = &visitor->actor;
 	if (asked->action == ALIAS_GET || asked->action == ALIAS_LIST) {
@@ -156,10 +156,7 @@ static dom_call *start_call(const struct alias_request *asked, struct bytes home
 	options.written_for = place;
 	if (asked->action == ALIAS_DELETE)
 		return dom_alias_delete(client, alias, &options);
-	if (home.data != NULL) {
-		snprintf(policy, sizeof(policy), "%.*s", (int)home.size, (const char *)home.data);
-		options.home = policy;
-	}
+	kv_read_home(request, &home, &options);
 	return dom_alias_set(client, alias, subject, &options);
 }
 
@@ -171,7 +168,7 @@ void aliases_serve(struct http *http, struct visit *visit, const struct http_req
 	if (!admit(request, &parsed, &options))
 		return;
 	struct alias_request *asked = malloc(sizeof(*asked));
-	dom_call *call = asked != NULL ? start_call(&parsed, http_field(request, "Dom-Home"), options) : NULL;
+	dom_call *call = asked != NULL ? start_call(&parsed, request, options) : NULL;
 	if (call == NULL) {
 		free(asked);
 		http_refuse(http, visit, 503, "DOM-Q004", "the node is busy", "it is out of memory", "try again");

@@ -79,20 +79,17 @@ static const char *parse(const struct http_request *request, struct add_request 
 	return NULL;
 }
 
-static dom_call *start_call(const struct add_request *asked, struct bytes home)
+static dom_call *start_call(const struct add_request *asked, const struct http_request *request)
 {
 	const struct visitor *visitor = visit_visitor(asked->visit);
 	dom_options options = DOM_OPTIONS;
-	char policy[POLICY_NAME_MAX + 1]; /* A name that is cut short is still too long to match. */
+	struct home_fields home;
 
 	options.actor = &visitor->actor;
 	options.written_for = visitor->certified ? visitor->place.text : NULL;
 	if (asked->ttl_ms >= 0)
 		options.ttl_ms = asked->ttl_ms > 0 ? (uint64_t)asked->ttl_ms : DOM_TTL_NONE;
-	if (home.data != NULL) {
-		snprintf(policy, sizeof(policy), "%.*s", (int)home.size, (const char *)home.data);
-		options.home = policy;
-	}
+	kv_read_home(request, &home, &options);
 	return dom_add(asked->http->client, (dom_bytes){ asked->key, asked->key_size }, asked->amount, asked->min,
 		asked->max, &options);
 }
@@ -109,7 +106,7 @@ void counters_serve(struct http *http, struct visit *visit, const struct http_re
 	if (!auth_allows_key(http, visit, ACCESS_READ | ACCESS_WRITE, bytes_of(parsed.key, parsed.key_size)))
 		return;
 	struct add_request *asked = malloc(sizeof(*asked));
-	dom_call *call = asked != NULL ? start_call(&parsed, http_field(request, "Dom-Home")) : NULL;
+	dom_call *call = asked != NULL ? start_call(&parsed, request) : NULL;
 	if (call == NULL) {
 		free(asked);
 		http_refuse(http, visit, 503, "DOM-Q004", "the node is busy", "it is out of memory", "try again");

@@ -17,6 +17,7 @@ struct route {
 	void (*show)(struct http *http, struct visit *visit, const struct http_request *request);
 	struct route_inputs inputs;
 };
+#define HOMES	      "Dom-Home,Dom-Require-Home"
 #define PRECONDITIONS "If-Match,If-None-Match"
 
 /* --- answers --------------------------------------------------------------------------------------------- */
@@ -95,26 +96,26 @@ static const struct route routes[] = {
 	{ "/v1/watch", ROUTE_VIEWER, HTTP_GET, watch_begin, { 0 } },
 	{ HTTP_CHANGES_PATH, ROUTE_DATA, HTTP_GET, changes_begin, { .parameters = "home" } },
 	{ HTTP_KEYS_PATH, ROUTE_DATA, HTTP_GET, listing_serve,
-		{ .parameters = "start,end,reverse,keys_only,home,limit,cursor", .fields = "Dom-Read" } },
+		{ .parameters = "start,end,reverse,keys_only,home,index,limit,cursor", .fields = "Dom-Read" } },
 	{ HTTP_SUBJECT_LIST_PATH, ROUTE_DATA, HTTP_GET, listing_serve,
 		{ .parameters = "start,end,home,limit,cursor" } },
 	{ HTTP_SUBJECT_EXPORT_PATH, ROUTE_DATA, HTTP_GET, listing_serve, { .parameters = "cursor" } },
 	{ HTTP_KV_PATH, ROUTE_DATA, HTTP_GET | HTTP_PUT | HTTP_DELETE, kv_serve, { .fields = PRECONDITIONS } },
 	{ HTTP_ADD_PATH, ROUTE_DATA, HTTP_POST, counters_serve,
-		{ .parameters = "amount,min,max,ttl_ms", .fields = "Dom-Home" } },
+		{ .parameters = "amount,min,max,ttl_ms", .fields = HOMES } },
 	{ HTTP_SUBJECTS_PATH, ROUTE_DATA, HTTP_GET | HTTP_PUT | HTTP_DELETE, subjects_serve,
 		{ .parameters = "home,move,wait,receipt,erasure" } },
 	{ HTTP_ALIASES_PATH, ROUTE_DATA, HTTP_GET | HTTP_PUT | HTTP_DELETE, aliases_serve,
-		{ .parameters = "subject", .fields = "Dom-Home,Dom-Read" } },
+		{ .parameters = "subject", .fields = HOMES ",Dom-Read" } },
 	{ HTTP_ALIAS_LIST_PATH, ROUTE_DATA, HTTP_GET, aliases_serve, { .fields = "Dom-Read" } },
 	{ HTTP_SUBJECT_ACCESS_PATH, ROUTE_AUDIT, HTTP_GET, subject_access_serve, { .parameters = "days" } },
 	{ "/v1/receipt-check", ROUTE_VIEWER, HTTP_POST, receipt_serve, { .parameters = "name" } },
 	{ "/v1/security", ROUTE_VIEWER, HTTP_GET, security_serve, { 0 } },
-	{ HTTP_TXN_PATH, ROUTE_DATA, HTTP_POST, txn_serve, { .fields = "Dom-Home" } },
+	{ HTTP_TXN_PATH, ROUTE_DATA, HTTP_POST, txn_serve, { .fields = HOMES } },
 	{ HTTP_READ_PATH, ROUTE_DATA, HTTP_POST, txn_serve, { 0 } },
 	{ HTTP_FEEDS_PATH, ROUTE_DATA, HTTP_GET, feeds_serve, { 0 } },
 	{ HTTP_FEEDS_PATH "/", ROUTE_DATA, HTTP_PUT | HTTP_DELETE | HTTP_POST, feeds_serve,
-		{ .parameters = "prefix,home,with_existing,max_size,wait,batch" } },
+		{ .parameters = "prefix,home,with_existing,max_size,wait,batch,generation" } },
 	{ "/v1/", ROUTE_VIEWER, HTTP_GET, pages_show, { 0 } },
 	{ "/", ROUTE_PUBLIC, HTTP_GET, files_show, { .fields = PRECONDITIONS } },
 };
@@ -151,7 +152,7 @@ static void warn_of_ignored(struct visit *visit, const struct http_request *requ
 	char warning[IGNORED_TEXT_MAX];
 
 	if (route->show == kv_serve && request->method != HTTP_DELETE)
-		inputs.fields = request->method == HTTP_PUT ? PRECONDITIONS ",Dom-Home" : PRECONDITIONS ",Dom-Read";
+		inputs.fields = request->method == HTTP_PUT ? PRECONDITIONS "," HOMES : PRECONDITIONS ",Dom-Read";
 	if (ignored_describe(request, &inputs, warning))
 		visit_field(visit, "Dom-Warning", warning);
 }

@@ -77,6 +77,13 @@ void changes_begin(struct http *http, struct visit *visit, const struct http_req
 /* Why a key was rejected, given the size at which http_decode() stopped. */
 const char *kv_key_error(struct bytes encoded, size_t decoded_size);
 bool kv_read_level(struct bytes field, dom_options *options); /* Of Dom-Read. False: it is malformed. */
+/* Copies a header field into `out`, cut short if need be. NULL: the request has none. */
+const char *kv_field_text(const struct http_request *request, const char *name, char *out, size_t capacity);
+struct home_fields {
+	char home[POLICY_NAME_MAX + 1], required[POLICY_NAME_MAX + 1]; /* A name that is cut short is still too long. */
+};
+/* Sets a write's options from Dom-Home and Dom-Require-Home. They borrow from `fields`. */
+void kv_read_home(const struct http_request *request, struct home_fields *fields, dom_options *options);
 void kv_serve(struct http *http, struct visit *visit, const struct http_request *request);
 /* Sets the response's fields for the version and the node that answered. */
 void kv_describe_result(struct visit *visit, const dom_call *call, bool write);

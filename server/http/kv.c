@@ -452,6 +452,22 @@ static dom_call *start_call(struct asked *asked, const struct http_request *requ
 }
 
 /* Starts the call, or sends an error and frees `asked`. */
+const char *kv_field_text(const struct http_request *request, const char *name, char *out, size_t capacity)
+{
+	const struct bytes field = http_field(request, name);
+
+	if (!field.data)
+		return NULL;
+	snprintf(out, capacity, "%.*s", (int)field.size, (const char *)field.data);
+	return out;
+}
+
+void kv_read_home(const struct http_request *request, struct home_fields *fields, dom_options *options)
+{
+	options->home = kv_field_text(request, "Dom-Home", fields->home, sizeof(fields->home));
+	options->require_home = kv_field_text(request, "Dom-Require-Home", fields->required, sizeof(fields->required));
+}
+
 static void submit(struct asked *asked, const struct http_request *request)
 {
 	struct visit *visit = asked->visit;
@@ -459,8 +475,8 @@ static void submit(struct asked *asked, const struct http_request *request)
 	const char *why = NULL;
 	struct bytes traceparent = http_field(request, "traceparent");
 	struct trace_context trace;
-	char parent[64], home_name[POLICY_NAME_MAX + 1]; /* A name that is cut short is still too long to match. */
-	const struct bytes home = http_field(request, "Dom-Home");
+	struct home_fields home;
+	char parent[64];
 
 	options.actor = &visit_visitor(visit)->actor;
 	/* One that makes no sense is as none: so the standard has it. */
@@ -472,10 +488,8 @@ static void submit(struct asked *asked, const struct http_request *request)
 		options.written_for = visit_visitor(visit)->place.text;
 	else if (visit_visitor(visit)->certified && has_subject(asked->http, buffer_bytes(asked->key)))
 		options.read_for = visit_visitor(visit)->place.text;
-	if (request->method == HTTP_PUT && home.data != NULL) {
-		snprintf(home_name, sizeof(home_name), "%.*s", (int)home.size, (const char *)home.data);
-		options.home = home_name;
-	}
+	if (request->method == HTTP_PUT)
+		kv_read_home(request, &home, &options);
 
 	if (asked->write)
 		why = preconditions_syntax_error(request);

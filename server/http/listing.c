@@ -111,7 +111,7 @@ static bool read_bytes(
 static const char *read_range(const struct http_request *request, struct page_request *asked)
 {
 	dom_range *range = &asked->range;
-	bool reverse = false, keys_only = false;
+	bool reverse = false, keys_only = false, index = false;
 	char limit_text[8] = "";
 	uint64_t limit = SCAN_ROWS_MAX;
 
@@ -123,8 +123,9 @@ static const char *read_range(const struct http_request *request, struct page_re
 		!read_bytes(request, "end", asked->end, sizeof(asked->end), &range->end))
 		return "`start` and `end` must be percent-encoded keys of at most 4 KiB";
 	if (!http_parameter_flag(request, "reverse", &reverse) ||
-		!http_parameter_flag(request, "keys_only", &keys_only))
-		return "`reverse` and `keys_only` must be true or false";
+		!http_parameter_flag(request, "keys_only", &keys_only) ||
+		(asked->kind == PAGE_OF_KEYS && !http_parameter_flag(request, "index", &index)))
+		return "`reverse`, `keys_only` and `index` must be true or false";
 	if (!http_parameter_text(request, "home", asked->home, sizeof(asked->home)))
 		return "`home` must be a policy's name";
 	if (!http_parameter_text(request, "limit", limit_text, sizeof(limit_text)) ||
@@ -132,7 +133,8 @@ static const char *read_range(const struct http_request *request, struct page_re
 		return "`limit` must be between 1 and 1000";
 	range->home = asked->home;
 	range->limit = (uint32_t)limit;
-	range->flags = (reverse ? DOM_RANGE_REVERSE : 0) | (keys_only ? DOM_RANGE_KEYS_ONLY : 0);
+	range->flags = (reverse ? DOM_RANGE_REVERSE : 0) | (keys_only ? DOM_RANGE_KEYS_ONLY : 0) |
+		       (index ? DOM_RANGE_INDEX : 0);
 	return NULL;
 }
 

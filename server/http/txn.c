@@ -229,33 +229,24 @@ static dom_call *read_keys(const struct txn_request *asked, const dom_options *o
 	return call;
 }
 
-static const char *field_copy(const struct http_request *request, const char *name, char *out, size_t capacity)
-{
-	const struct bytes field = http_field(request, name);
-
-	if (!field.data)
-		return NULL;
-	snprintf(out, capacity, "%.*s", (int)field.size, (const char *)field.data);
-	return out;
-}
-
 static dom_call *start_call(struct txn_request *asked, const struct http_request *request)
 {
 	const struct visitor *visitor = visit_visitor(asked->visit);
 	const char *place = visitor->certified ? visitor->place.text : NULL;
-	char parent[64], home[POLICY_NAME_MAX + 1]; /* A name that is cut short is still too long to match. */
+	struct home_fields home;
+	char parent[64];
 	dom_options options = DOM_OPTIONS;
 	struct trace_context trace;
 
 	options.actor = &visitor->actor;
-	if (field_copy(request, "traceparent", parent, sizeof(parent)) && trace_parse(bytes_text(parent), &trace))
+	if (kv_field_text(request, "traceparent", parent, sizeof(parent)) && trace_parse(bytes_text(parent), &trace))
 		options.traceparent = parent;
 	if (!asked->write) {
 		options.read_for = place;
 		return read_keys(asked, &options);
 	}
 	options.written_for = place;
-	options.home = field_copy(request, "Dom-Home", home, sizeof(home));
+	kv_read_home(request, &home, &options);
 	options.ttl_ms = asked->document.ttl_ms;
 	return commit(asked, &options);
 }

@@ -77,6 +77,9 @@ class Semantics(unittest.TestCase):
             ("GET", "/v1/explain?key=a&op=get&from=lan-a&key=b", [], "?key"),
             ("GET", "/readyz?verbose&policy=a&exclude=a&exclude=b", [], None),
             ("GET", "/v1/subjects/a?home&move&wait&receipt", [], None),
+            ("POST", "/v1/feeds/absent/read?wait=1s&generation=0", [], None),
+            ("GET", "/v1/keys/a?home=a&index", [], None),
+            ("PUT", key, ["Dom-Require-Home: a"], None),
         ]:
             self.path = path
             warning = self.send(method, *fields).headers["Dom-Warning"]

@@ -81,7 +81,8 @@ static int next_page(struct scan_command *scan, uint64_t limit)
 		.home = flag_text(invocation, "home"),
 		.limit = limit < UINT32_MAX ? (uint32_t)limit : UINT32_MAX,
 		.flags = (flag_given(invocation, "reverse") ? DOM_RANGE_REVERSE : 0) |
-			 (flag_given(invocation, "keys-only") ? DOM_RANGE_KEYS_ONLY : 0) };
+			 (flag_given(invocation, "keys-only") ? DOM_RANGE_KEYS_ONLY : 0) |
+			 (flag_given(invocation, "index") ? DOM_RANGE_INDEX : 0) };
 	dom_call *page = scan->output->subjects ? dom_subject_list(scan->session.client, &range, &scan->options)
 						: listing_scan_after(scan->session.client, &range, owned(&scan->after),
 							  &scan->options);

@@ -31,6 +31,7 @@ FLAG(reverse, "reverse", 0, FLAG_SWITCH, NULL, "list from the greatest key down"
 FLAG(keys_only, "keys-only", 0, FLAG_SWITCH, NULL, "do not fetch the values; the JSON kind is KeyNameList");
 FLAG(cursor, "cursor", 0, FLAG_TEXT, "CURSOR", "continue where the same command stopped at its --limit");
 FLAG(only_home, "home", 0, FLAG_TEXT, "POLICY", "only what this policy stores; the others need not be readable");
+FLAG(scan_index, "index", 0, FLAG_SWITCH, NULL, "with --home: send it the prefix and bounds, up to their first {");
 FLAG(must_be, "must-be", 0, FLAG_TEXT, "POLICY", "refuse unless the key is bound to this policy");
 FLAG(ttl, "ttl", 0, FLAG_TEXT, "DURATION", "time to live, at least 1ms; 0 never expires (default: the policy's TTL)");
 FLAG(min, "min", 0, FLAG_TEXT, "N", "refuse if the sum would be below N");
@@ -176,8 +177,8 @@ static const struct command keys_commands[] = {
 		.detail = "--read applies to each shard separately. Exits 0 even if no key matches.",
 		.example = "domctl key scan pat/eu/ --limit 20",
 		.flags = FLAGS(KEY_FORMS, &flag_limit, &flag_range_start, &flag_range_end, &flag_reverse,
-			&flag_keys_only, &flag_only_home, &flag_cursor, &flag_after, &flag_read, &flag_session,
-			&flag_must_be),
+			&flag_keys_only, &flag_only_home, &flag_scan_index, &flag_cursor, &flag_after, &flag_read,
+			&flag_session, &flag_must_be),
 		.kind = "KeyList",
 		.run = run_key_scan },
 	{ .noun = "key",

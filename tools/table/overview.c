@@ -78,7 +78,8 @@ static const struct command overview_commands[] = {
 			  "ports are kept. Without COMMAND it prints the addresses and runs until Ctrl-C.\n"
 			  "Otherwise it runs COMMAND with the variables that `demo` sets, including REDIS_URL,\n"
 			  "then stops the node and exits with COMMAND's exit code. DOMICILED_* variables\n"
-			  "override the node's other settings.",
+			  "override the node's other settings. Unlike a real node, it lists Redis database 0\n"
+			  "in redis.databases, which KEYS and FLUSHDB need.",
 		.example = "domctl dev ./data --redis 127.0.0.1:6379",
 		.flags = FLAGS(&flag_dev_policies, &flag_dev_redis, &flag_dev_http, &flag_encrypt),
 		.only_does = true,

@@ -30,7 +30,9 @@ type options struct {
 	ttlMillis                         uint64
 	expiresMillis                     int64
 	policy, home, writtenFor, readFor *string // nil if not given. An empty name must not turn a guard off.
+	requireHome                       *string
 	traceparent                       string
+	index                             bool
 	err                               error
 }
 
@@ -82,6 +84,13 @@ func RequirePolicy(name string) Option { return func(o *options) { o.policy = &n
 // It limits a scan, list of subjects, watch or new feed to what that policy stores.
 func Home(policy string) Option { return func(o *options) { o.home = &policy } }
 
+// RequireHome is like Home for a write, which also fails with ErrPolicyMismatch if a subject has another home.
+func RequireHome(policy string) Option { return func(o *options) { o.requireHome = &policy } }
+
+// Index lets a scan with the option Home send that policy the prefix and bounds, which must name no subject before
+// their first {. Other operations ignore it.
+func Index() Option { return func(o *options) { o.index = true } }
+
 // WrittenFor refuses a write unless the policy's write_from allows this place as well as the client's.
 func WrittenFor(place string) Option { return func(o *options) { o.writtenFor = &place } }
 
@@ -132,6 +141,7 @@ func (o *options) toC(a *arena) *C.dom_options {
 		expires_at_ms:    C.int64_t(o.expiresMillis),
 		policy:           name("RequirePolicy", o.policy),
 		home:             name("Home", o.home),
+		require_home:     name("RequireHome", o.requireHome),
 		written_for:      name("WrittenFor", o.writtenFor),
 		read_for:         name("ReadFor", o.readFor),
 		traceparent:      a.optionalText("Traceparent", o.traceparent),

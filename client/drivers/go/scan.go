@@ -61,20 +61,28 @@ func (c *Client) Scan(ctx context.Context, keys Range, opts ...Option) *Scanner 
 	return list(ctx, c, &keys, collect(opts), c.startScan, (*reply).entries)
 }
 
-// ScanPage returns the first keys.Limit entries of Scan, and a cursor that continues after them.
+// ScanPage returns up to keys.Limit entries of Scan, and a cursor that continues after them. A page of at most
+// keys.PageSize entries shows each shard at one instant. It may be short although more follow.
 func (c *Client) ScanPage(ctx context.Context, keys Range, opts ...Option) (Page, error) {
-	if keys.Limit == 0 {
-		return Page{}, invalid("a page needs a Limit")
+	entries, cursor, err := onePage(&keys, list(ctx, c, &keys, collect(opts), c.startScan, (*reply).entries))
+	return Page{entries, cursor}, err
+}
+
+// onePage fetches from an iterator over rest. A short reply ends the page, since the next would be of a later instant.
+func onePage[T any](rest *Range, iterator *Iterator[T]) (items []T, cursor string, err error) {
+	if rest.Limit == 0 {
+		return nil, "", invalid("a page needs a Limit")
 	}
-	var entries []Entry
-	scanner := list(ctx, c, &keys, collect(opts), c.startScan, (*reply).entries)
-	for scanner.Next() {
-		entries = append(entries, scanner.Entry())
+	for {
+		fetched, more, err := iterator.fetch()
+		if err != nil {
+			return nil, "", err
+		}
+		items = append(items, fetched...)
+		if !more || len(fetched) < int(rest.pageSize()) {
+			return items, rest.Cursor, nil
+		}
 	}
-	if err := scanner.Err(); err != nil {
-		return Page{}, err
-	}
-	return Page{entries, keys.Cursor}, nil
 }
 
 func (c *Client) startScan(keys *C.dom_range, o *C.dom_options) *C.dom_call {
@@ -86,11 +94,14 @@ func list[T any](
 	ctx context.Context, c *Client, rest *Range, o *options,
 	start func(*C.dom_range, *C.dom_options) *C.dom_call, decode func(*reply) []T,
 ) *Iterator[T] {
-	limited := rest.Limit > 0
+	limited, index := rest.Limit > 0, o.index
 	return &Iterator[T]{more: true, fetch: func() ([]T, bool, error) {
 		page, err := do(ctx, c, o, func(a *arena, o *C.dom_options) *C.dom_call {
 			keys := rest.toC(a)
 			keys.home, o.home = o.home, nil
+			if index {
+				keys.flags |= C.DOM_RANGE_INDEX
+			}
 			return start(keys, o)
 		}, func(r *reply) []T {
 			rest.Cursor = r.cursor()
@@ -103,13 +114,18 @@ func list[T any](
 	}}
 }
 
+func (keys Range) pageSize() uint32 {
+	if keys.PageSize == 0 {
+		return defaultPageSize
+	}
+	return keys.PageSize
+}
+
 func (keys Range) toC(a *arena) *C.dom_range {
 	if keys.After != "" && keys.After >= keys.Start {
 		keys.Start = keys.After + "\x00"
 	}
-	if keys.PageSize == 0 {
-		keys.PageSize = defaultPageSize
-	}
+	keys.PageSize = keys.pageSize()
 	if keys.Limit > 0 && keys.Limit < keys.PageSize {
 		keys.PageSize = keys.Limit
 	}

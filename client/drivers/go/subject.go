@@ -72,7 +72,23 @@ func (c *Client) GetSubject(ctx context.Context, subject string, opts ...Option)
 
 // ListSubjects iterates over the subjects with keys or aliases, by name. names.Prefix is that of a subject binding.
 func (c *Client) ListSubjects(ctx context.Context, names Range, opts ...Option) *Iterator[SubjectHome] {
-	return list(ctx, c, &names, collect(opts), func(names *C.dom_range, o *C.dom_options) *C.dom_call {
+	return c.listSubjects(ctx, &names, opts)
+}
+
+// A SubjectPage is part of a list of subjects.
+type SubjectPage struct {
+	Subjects []SubjectHome
+	Cursor   string // Continues the list on any client; "" at its end. It contains names.
+}
+
+// ListSubjectsPage is like ScanPage, for ListSubjects.
+func (c *Client) ListSubjectsPage(ctx context.Context, names Range, opts ...Option) (SubjectPage, error) {
+	subjects, cursor, err := onePage(&names, c.listSubjects(ctx, &names, opts))
+	return SubjectPage{subjects, cursor}, err
+}
+
+func (c *Client) listSubjects(ctx context.Context, rest *Range, opts []Option) *Iterator[SubjectHome] {
+	return list(ctx, c, rest, collect(opts), func(names *C.dom_range, o *C.dom_options) *C.dom_call {
 		return C.dom_subject_list(c.handle, names, o)
 	}, eachRow(func(r *reply, row C.size_t) SubjectHome { return SubjectHome{r.key(row), r.text(row)} }))
 }

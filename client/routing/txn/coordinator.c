@@ -341,6 +341,7 @@ void coordinator_request(struct coordinator *coordinator, const struct coordinat
 		spec->pinned = piece->step != PIECE_WHOLE;
 		spec->shard = piece->shard;
 		spec->home = request->home;
+		spec->home_required = request->home_required;
 		spec->creates_nothing = piece->step == PIECE_LOCATE && coordinator->index_count > 0; /* AL3 */
 		spec->life_us = request->life_us;
 		spec->expires_us = request->expires_us;

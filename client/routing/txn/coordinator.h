@@ -54,8 +54,8 @@ struct index_row {
 
 struct coordinator_spec {
 	/* `operation` is TXN or GET_MANY, and `value` has the parts (wire/txn.h), without the limits of one log entry.
-	 * Also used: life_us, expires_us, guard, written_for, home, deadline_ns, resend_margin_ns and trace.
-	 * Borrowed until DONE. */
+	 * Also used: life_us, expires_us, guard, written_for, home, home_required, deadline_ns, resend_margin_ns and
+	 * trace. Borrowed until DONE. */
 	struct operation_spec request;
 	uint32_t part_count;
 	/* GET_MANY: stores the row of the part at `position`, whose version is 0 if the key is absent. The row is

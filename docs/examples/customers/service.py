@@ -39,7 +39,7 @@ def sign_up(email: str, name: str, home: str) -> None:
         txn.put(f"{customer}/name", name)
 
     try:
-        db.transaction(create, home=home)
+        db.transaction(create, require_home=home)
     except domicile.ConflictError:
         raise Refused(f"{email} already has an account") from None
 

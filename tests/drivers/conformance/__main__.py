@@ -10,6 +10,7 @@ import api
 import counters
 import feeds
 import listing
+import options
 import outages
 from adapter import Adapter
 from cluster import OUT
@@ -20,7 +21,7 @@ Test = Callable[[list[Driver]], Awaitable[None]]
 
 
 def select_tests(part: str) -> dict[str, Test]:
-    checks = [*api.CHECKS, *counters.CHECKS, *listing.CHECKS, *feeds.CHECKS]
+    checks = [*api.CHECKS, *counters.CHECKS, *listing.CHECKS, *options.CHECKS, *feeds.CHECKS]
     cheap: dict[str, Test] = {check.__name__: partial(each, check=check) for check in checks}
     cheap |= {test.__name__: test for test in (outages.replies_are_lost, outages.node_is_unreachable)}
     faults = {"faults": histories_under_faults}

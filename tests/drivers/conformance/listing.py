@@ -55,6 +55,43 @@ async def cursors_pass_between_languages(driver: Driver) -> None:
     await driver.dub.refused("invalid", "scan_page", prefix=prefix, limit=1, cursor="nonsense")
 
 
+async def a_page_is_one_request(driver: Driver) -> None:
+    """The keys share a shard, whose reply has room for only two of them."""
+    client, prefix = driver.dub, driver.key("eu", "wide/")
+    keys = [prefix + name for name in (b"a", b"b", b"c")]
+    for key in keys:
+        await client.put(key, bytes(400_000))
+    for limit in (3, 5000):
+        page = await client.ok("scan_page", prefix=prefix, limit=limit)
+        seen = [decode(row[0]) for row in page.items("rows")]
+        require(len(seen) < 3, "the page was joined from several replies")
+        equal(seen + await first_column(client, "scan", prefix=prefix, cursor=page.text("cursor")), keys)
+
+
+async def subject_lists_resume(driver: Driver) -> None:
+    prefix = driver.key("cust", "resume-")
+    names = [prefix + name for name in (b"a", b"b", b"c", b"d")]
+    for name in names:
+        await driver.dub.put(name + b"/k", b"1", home="us")
+    options = {"prefix": b"cust/", "start": prefix, "end": prefix + b"z", "home": "us"}
+    page = await driver.dub.ok("subject_page", limit=3, page_size=2, **options)
+    equal(page.items("rows"), [[name.hex(), "us"] for name in names[:3]])
+    options["cursor"] = page.text("cursor")
+    equal(await first_column(driver.peer.nyc, "subject_list", **options), names[3:])
+    last = await driver.peer.nyc.ok("subject_page", limit=3, **options)
+    equal((last.items("rows"), last.text("cursor")), ([[names[3].hex(), "us"]], ""))
+
+
+async def index_of_one_home(driver: Driver) -> None:
+    client, prefix = driver.nyc, driver.key("pat", "due/")
+    keys = [prefix + f"{day}/{{{driver.name}}}".encode() for day in range(4)]
+    await client.ok("transaction", steps=[("put", key, b"") for key in keys], home="us")
+    day = {"prefix": prefix, "start": prefix + b"1/", "end": prefix + b"3/", "index": True}
+    equal(await first_column(client, "scan", home="us", **day), keys[1:3])
+    await client.refused("invalid", "scan", **day)
+    await client.refused("invalid", "scan", prefix=b"cust/4", home="us", index=True)
+
+
 async def one_home(driver: Driver) -> None:
     """New York may not read the home `eu`."""
     client, prefix = driver.nyc, driver.key("cust", "home-")
@@ -111,4 +148,5 @@ async def aliases_in_transactions(driver: Driver) -> None:
     equal(await client.get(loser + b"/k"), None)
 
 
-CHECKS = [scan_ranges, cursors_pass_between_languages, one_home, subject_export, aliases, aliases_in_transactions]
+CHECKS = [scan_ranges, cursors_pass_between_languages, a_page_is_one_request, subject_lists_resume, index_of_one_home,
+          one_home, subject_export, aliases, aliases_in_transactions]

@@ -19,4 +19,5 @@ bindings:
   "us/": us
   "cache/": cache
   "cust/": { subject: segment, among: [eu, us], directory: world }
+  "pat/": { subject: tag, among: [eu, us], directory: world }
   "roaming/": { subject: segment, among: [world, local], default: world, directory: world }

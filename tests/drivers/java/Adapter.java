@@ -113,6 +113,7 @@ final class Adapter {
             case "delete" -> request.answer("existed", client.delete(key, options()).await().isPresent());
             case "scan" -> request.answer("rows",
                     scan().stream().limit(request.number("take", Long.MAX_VALUE)).map(Adapter::row).toList());
+            case "subject_page" -> subjectPage();
             case "scan_page" -> scanPage();
             case "subject_export" -> export();
             case "transaction" -> client.transaction(this::steps, options());
@@ -220,6 +221,7 @@ final class Adapter {
             case "traceparent" -> Option.traceparent(text);
             case "written_for" -> Option.writtenFor(text);
             case "read_for" -> Option.readFor(text);
+            case "require_home" -> Option.requireHome(text);
             case "home" -> Option.home(text);
             default -> null;
         };
@@ -289,6 +291,7 @@ final class Adapter {
                 case "after" -> scan.after(request.bytes(name));
                 case "reverse" -> request.flag(name) ? scan.reverse() : scan;
                 case "keys_only" -> request.flag(name) ? scan.keysOnly() : scan;
+                case "index" -> request.flag(name) ? scan.index() : scan;
                 case "limit" -> scan.limit(Integer.parseInt(request.text(name)));
                 case "cursor" -> scan.cursor(request.text(name));
                 case "page_size" -> scan.pageSize(Integer.parseInt(request.text(name)));
@@ -309,6 +312,12 @@ final class Adapter {
     private void scanPage() {
         Scan.Page page = scan().page(Integer.parseInt(request.text("limit")));
         request.answer("rows", page.entries().stream().map(Adapter::row).toList())
+                .answer("cursor", page.cursor().orElse(""));
+    }
+
+    private void subjectPage() {
+        Scan.SubjectPage page = scan().subjectPage(Integer.parseInt(request.text("limit")));
+        request.answer("rows", page.subjects().stream().map(Adapter::located).toList())
                 .answer("cursor", page.cursor().orElse(""));
     }
 

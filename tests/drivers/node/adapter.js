@@ -33,6 +33,8 @@ function optionsOf(fields, signal) {
 		writtenFor: fields.written_for,
 		readFor: fields.read_for,
 		home: fields.home,
+		requireHome: fields.require_home,
+		index: flag(fields.index),
 		start: optional(unhex, fields.start),
 		end: optional(unhex, fields.end),
 		after: optional(unhex, fields.after),
@@ -222,6 +224,10 @@ const operations = {
 	subject_erase: ({ subjects }, { subject }, options) => subjects.erase(unhex(subject), options),
 	async subject_receipt({ subjects }, { subject, to }, options) {
 		return { receipt: hex(await subjects.receipt(unhex(subject), to ?? null, options)) };
+	},
+	async subject_page(client, { prefix }, options) {
+		const { subjects, cursor } = await client.subjects.listPage(unhex(prefix), options);
+		return { rows: subjects.map(subjectText), cursor: cursor ?? '' };
 	},
 	subject_list: ({ subjects }, { prefix }, options) => collect(subjects.list(unhex(prefix), options), subjectText),
 	subject_export: ({ subjects }, { subject }, options) => collect(subjects.export(unhex(subject), options),

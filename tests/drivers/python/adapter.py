@@ -20,7 +20,7 @@ HEX = {"key", "value", "prefix", "after", "token", "chunk", "subject", "ca_pem",
        "start", "end", "alias"}
 NUMBERS = {"version", "in_flight_max", "wait", "page_size", "take", "count", "abort", "offset", "length", "no_wait",
            "limit", "max_bytes", "amount", "min", "max"}
-FLAGS = {"reverse", "keys_only", "existing"}
+FLAGS = {"reverse", "keys_only", "index", "existing"}
 
 clients: dict[str, Any] = {}
 sessions: dict[str, domicile.Session] = {}
@@ -169,6 +169,10 @@ class Request:
 
     async def subject_list(self, **fields: Any) -> None:
         self.reply.update(rows=await self.iterate(**fields))
+
+    async def subject_page(self, **fields: Any) -> None:
+        page = await self.call(**fields)
+        self.reply.update(rows=page.subjects, cursor=page.cursor or "")
 
     async def subject_export(self, **fields: Any) -> None:
         entries = await self.iterate(**fields)

@@ -1,10 +1,16 @@
 """The blocking client under gevent or eventlet. test_hosts.py runs this, because patching affects a whole process.
 
-usage: green.py gevent|eventlet before|after     (when to patch, relative to the first connect)
+usage: green.py gevent|eventlet before|between|after|sockets
+
+The process is patched before the import, between that and the first connect, or after both. `sockets` is like `before`,
+and leaves threads alone.
 """
+import gc
 import logging
 import os
+import signal
 import sys
+import threading
 import time
 
 LIBRARY, WHEN = sys.argv[1:]
@@ -14,20 +20,22 @@ green = __import__(LIBRARY)
 
 def patch() -> None:
     if LIBRARY == "gevent":
-        __import__("gevent.monkey").monkey.patch_all(ssl=False)
+        __import__("gevent.monkey").monkey.patch_all(thread=WHEN != "sockets")
     else:
-        green.monkey_patch()
+        green.monkey_patch(**{"thread": False} if WHEN == "sockets" else {})
 
 
 def result(greenlet: object) -> object:
     return greenlet.get() if LIBRARY == "gevent" else greenlet.wait()
 
 
-if WHEN == "before":
+if WHEN in ("before", "sockets"):
     patch()
 import domicile  # noqa: E402
 from support import connect, node_stopped, wait_until  # noqa: E402
 
+if WHEN == "between":
+    patch()
 db = connect()
 db.put(KEY, "old")
 if WHEN == "after":
@@ -73,8 +81,9 @@ def transactions_and_watches_take_turns() -> None:
 
 
 def close_waits_without_blocking_and_logs() -> None:
-    lines, other = [], connect()
-    logging.getLogger("domicile").addFilter(lambda record: lines.append(record.getMessage()))
+    lines, threads, other = [], set(), connect()
+    logging.getLogger("domicile").addFilter(
+        lambda record: threads.add(threading.get_native_id()) or lines.append(record.getMessage()))
     with node_stopped():
         call = other.start_put(KEY + "closed", "x")
         closer = green.spawn(other.close)
@@ -82,6 +91,33 @@ def close_waits_without_blocking_and_logs() -> None:
         assert not call.done(), "close() blocked the hub"
         result(closer)
     wait_until(lambda: any("unfinished writes" in line for line in lines))
+    assert WHEN == "sockets" or threads == {os.getpid()}, "patched locks were used on another thread"
+
+
+def a_signal_handler_can_write() -> None:
+    """The handler runs in the hub, since every other greenlet waits."""
+    def handle(*_: object) -> None:
+        db.put(KEY + "signal", "put")
+        db.transaction(lambda txn: txn.put(KEY + "signal", txn.get(KEY + "signal") + b" twice"))
+        handled.append(True)
+
+    handled = []
+    signal.signal(signal.SIGALRM, handle)
+    signal.setitimer(signal.ITIMER_REAL, 0.02)
+    wait_until(lambda: handled)
+    assert db.get(KEY + "signal") == b"put twice"
+
+
+def pool_threads_leave_no_descriptors() -> None:
+    def descriptors_after_burst() -> int:
+        list(pool.imap(lambda n: db.put(f"{KEY}pool{n}", "x"), range(8)))
+        wait_until(lambda: pool.size == 0)
+        gc.collect()
+        return len(os.listdir("/proc/self/fd"))
+
+    pool = __import__("gevent.threadpool").threadpool.ThreadPool(4, idle_task_timeout=0.01)
+    counts = [descriptors_after_burst() for _ in range(4)]
+    assert counts[-1] <= counts[0], counts
 
 
 def a_child_reconnects() -> None:
@@ -95,8 +131,9 @@ many_greenlets_wait_at_once()
 completions_wake_their_greenlet()
 a_timeout_cancels_the_call()
 transactions_and_watches_take_turns()
-if WHEN == "before":
-    close_waits_without_blocking_and_logs()
+a_signal_handler_can_write()
+close_waits_without_blocking_and_logs()
 if LIBRARY == "gevent":  # eventlet's hub shares its epoll set with a child.
+    pool_threads_leave_no_descriptors()
     a_child_reconnects()
     assert green.wait(timeout=60), "the driver keeps the event loop alive"

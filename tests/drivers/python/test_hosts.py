@@ -12,6 +12,7 @@ from domicile.testing import Node
 from support import TIMEOUT
 
 HERE = Path(__file__).resolve().parent
+ORDERS = ("before", "between", "after", "sockets")
 APPLICATION_TEST = """
 import domicile
 
@@ -23,6 +24,10 @@ def test_sign_up(domicile_node):
 
 def test_starts_empty(domicile_node):
     assert domicile_node.connect().get("cust/1/name") is None
+
+def test_region(domicile_node):
+    domicile.connect(region="local").put("cust/2/name", "Grace")
+    assert domicile_node.connect().get("cust/2/name") == b"Grace"
 """
 
 
@@ -36,11 +41,11 @@ class Hosts(unittest.TestCase):
         return ended.stdout
 
     def test_gevent(self) -> None:
-        for when in ("before", "after"):
+        for when in ORDERS:
             self.run_with("gevent", HERE / "green.py", "gevent", when)
 
     def test_eventlet(self) -> None:
-        for when in ("before", "after"):
+        for when in ORDERS:
             self.run_with("eventlet", HERE / "green.py", "eventlet", when)
 
     def test_pytest_fixture(self) -> None:
@@ -48,8 +53,17 @@ class Hosts(unittest.TestCase):
             Path(folder, "pytest.ini").write_text(f"[pytest]\ndomicile_policies = {HERE.parent / 'application.yaml'}\n")
             Path(folder, "test_application.py").write_text(APPLICATION_TEST)
             environment = {**os.environ, "TMPDIR": folder, "PYTHONPATH": str(Path(domicile.__file__).parents[1])}
-            self.assertIn("2 passed", self.run_with("pytest", "-m", "pytest", cwd=folder, env=environment))
+            # As in a shell that is set up for another cluster.
+            environment |= {f"{name}_LOCAL": os.environ[name] for name in ("DOMCTL_ENDPOINT", "DOMCTL_CERTS")}
+            self.assertIn("3 passed", self.run_with("pytest", "-m", "pytest", cwd=folder, env=environment))
             self.assertEqual(list(Path(folder).glob("domicile-test-*")), [])
+
+    def test_domctl_dev_hides_other_clusters(self) -> None:
+        with tempfile.TemporaryDirectory() as folder:
+            shown = subprocess.check_output(["domctl", "dev", "-q", folder, "--", "env"], text=True, timeout=TIMEOUT,
+                                            env={**os.environ, "DOMCTL_CERTS_FRANKFURT": "/absent"})
+        self.assertIn("DOMCTL_CERTS_LOCAL=", shown)
+        self.assertNotIn("FRANKFURT", shown)
 
     def test_node_that_cannot_start_says_why(self) -> None:
         self.assertRaisesRegex(domicile.CannotConnectError, "absent.yaml", Node, "absent.yaml")

@@ -234,21 +234,22 @@ static void test_a_shutdown_lets_writes_finish(void **state)
 		expect_end(puts[i], DOM_OK, false);
 }
 
-static void test_the_backlog_is_bounded_in_bytes(void **state)
+static void test_only_an_outage_bounds_the_bytes(void **state)
 {
 	(void)state;
 	static const char value[1 << 20];
 	dom_client *client = client_with_backlog();
 	dom_call *sent = stalled_put(client), *puts[520];
-	unsigned admitted = 0;
+	const dom_options brief = { .size = sizeof(brief), .timeout_ms = 4 };
 
-	for (unsigned i = 0; i < 520; i++) {
-		puts[i] = dom_put(client, text("k/large"), (dom_bytes){ value, sizeof(value) }, &patient);
-		admitted += !dom_call_wait_for(puts[i], 0);
-	}
-	assert_in_range(admitted, 500, 512);
 	for (unsigned i = 0; i < 520; i++)
-		expect_end(cancelled(puts[i]), i < admitted ? DOM_CANCELLED : DOM_BUSY, false);
+		puts[i] = dom_put(client, text("k/large"), (dom_bytes){ value, sizeof(value) }, &patient);
+	assert_false(dom_call_wait_for(puts[519], 2)); /* More than a quarter of the brief timeout. */
+	dom_call *refused = dom_put(client, text("k/large"), text("v"), &brief);
+	assert_non_null(strstr(dom_call_message(refused), "memory limit"));
+	expect_end(refused, DOM_BUSY, false);
+	for (unsigned i = 0; i < 520; i++)
+		expect_end(cancelled(puts[i]), DOM_CANCELLED, false);
 	dom_call *again = dom_put(client, text("k/large"), (dom_bytes){ value, sizeof(value) }, &patient);
 	expect_end(cancelled(again), DOM_CANCELLED, false);
 	expect_end(cancelled(sent), DOM_UNKNOWN_OUTCOME, true);
@@ -511,7 +512,7 @@ int main(void)
 		cmocka_unit_test_teardown(test_writes_beyond_the_window_keep_their_order, answer_again),
 		cmocka_unit_test_teardown(test_writes_beyond_the_window_fail_unsent, answer_again),
 		cmocka_unit_test_teardown(test_a_shutdown_lets_writes_finish, answer_again),
-		cmocka_unit_test_teardown(test_the_backlog_is_bounded_in_bytes, answer_again),
+		cmocka_unit_test_teardown(test_only_an_outage_bounds_the_bytes, answer_again),
 		cmocka_unit_test_teardown(test_a_malformed_traceparent_is_ignored, answer_again),
 		cmocka_unit_test_teardown(test_free_waits_for_a_running_callback, answer_again),
 		cmocka_unit_test_teardown(test_free_under_the_callbacks_lock_returns, answer_again),

@@ -70,6 +70,9 @@ static enum status inspect_request(void *arg, const struct message *message)
 	for (unsigned i = 0; i < 3; i++)
 		if (strcmp(policy_of(sent[i]), "plain") != 0)
 			assert_string_equal(policy_of(sent[i]), map_policy_find(map(), message->ask.policy)->name);
+	for (unsigned i = 0; i < 3; i++) /* The beginning of a tag has no home, so it is sent nowhere. */
+		if (bytes_starts_with(sent[i], bytes_text("m/t/")) && memchr(sent[i].data, '{', sent[i].size) != NULL)
+			assert_non_null(memchr(sent[i].data, '}', sent[i].size));
 	last_scan = message->ask;
 	requests_sent++;
 	return embedding.ask(arg, message);
@@ -386,6 +389,54 @@ static void test_the_last_orders_are_one_request(void **state)
 	dom_call_free(page);
 }
 
+/* LS1 too: inspect_request() sees every bound. */
+static void test_index_scans_match_the_model(void **state)
+{
+	(void)state;
+	for (unsigned query = 0; query < QUERIES;) {
+		const struct model_row *row = &keys.rows[below(keys.count)];
+
+		if (strncmp(row->key, "m/t/", 4) != 0)
+			continue;
+		dom_range range = random_range(&keys, (dom_bytes){ row->key, 4 + below(strlen(row->key) - 3) });
+		range.flags = DOM_RANGE_INDEX | below(4);
+		range.home = row->policy;
+		assert_pages(&keys, range);
+		query++;
+	}
+}
+
+static void test_an_index_scan_fetches_only_its_rows(void **state)
+{
+	dom_range range = { .size = sizeof(range),
+		.prefix = text("m/t/due/"),
+		.start = text("m/t/due/5/"),
+		.end = text("m/t/due/6/"),
+		.home = "east",
+		.flags = DOM_RANGE_INDEX };
+	char key[NAME_SIZE];
+	unsigned wanted = 0;
+
+	(void)state;
+	for (unsigned i = 0; i < 60; i++) {
+		snprintf(key, sizeof(key), "m/t/due/%u/{x%u}", i % 10, i / 10);
+		dom_call_free(succeeded(start_put(key, text(key))));
+		wanted += i % 10 == 5 && strcmp(policy_of(bytes_text(key)), "east") == 0;
+	}
+	for (unsigned reverse = 0; reverse <= DOM_RANGE_REVERSE; reverse++) {
+		range.flags |= reverse;
+		rows_fetched = 0;
+		dom_call *page = succeeded(dom_scan_range(client, &range, NULL));
+		assert_true(wanted > 0 && dom_call_rows(page) == wanted);
+		assert_int_equal(rows_fetched, wanted);
+		dom_call_free(page);
+	}
+	range.prefix = text("m/s/");
+	assert_int_equal(outcome(dom_scan_range(client, &range, NULL)), DOM_INVALID);
+	range.prefix = text("m/");
+	assert_int_equal(outcome(dom_scan_range(client, &range, NULL)), DOM_INVALID);
+}
+
 /* LS2 */
 static void test_bad_ranges_are_refused(void **state)
 {
@@ -394,7 +445,8 @@ static void test_bad_ranges_are_refused(void **state)
 	const dom_bytes cursor = dom_call_cursor(page);
 	const dom_range bad[] = {
 		{ .prefix = good.prefix },
-		{ .size = good.size, .prefix = good.prefix, .flags = 4 },
+		{ .size = good.size, .prefix = good.prefix, .flags = 8 },
+		{ .size = good.size, .prefix = text("m/t/"), .flags = DOM_RANGE_INDEX },
 		{ .size = good.size, .prefix = good.prefix, .home = "plain" },
 		{ .size = good.size, .prefix = good.prefix, .cursor = text("nonsense") },
 		{ .size = good.size, .prefix = good.prefix, .cursor = { cursor.data, cursor.size - 2 } },
@@ -679,6 +731,8 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_scans_match_the_model),
 		cmocka_unit_test(test_subject_lists_match_the_model),
+		cmocka_unit_test(test_index_scans_match_the_model),
+		cmocka_unit_test(test_an_index_scan_fetches_only_its_rows),
 		cmocka_unit_test(test_the_least_name_may_have_the_last_key),
 		cmocka_unit_test(test_a_page_fetches_about_its_rows),
 		cmocka_unit_test(test_the_last_orders_are_one_request),

@@ -10,6 +10,7 @@ struct allocation {
 
 static struct {
 	jfieldID timeout, read, staleness, ttl, expires_at, session, policy, traceparent, written_for, read_for, home;
+	jfieldID require_home;
 } option;
 static struct {
 	jfieldID endpoints, region, ca_file, cert_file, key_file, ca_pem, cert_pem, key_pem;
@@ -32,6 +33,7 @@ static const struct {
 	{ &option.written_for, "domicile/CallOptions", "writtenFor", "[B" },
 	{ &option.read_for, "domicile/CallOptions", "readFor", "[B" },
 	{ &option.home, "domicile/CallOptions", "home", "[B" },
+	{ &option.require_home, "domicile/CallOptions", "requireHome", "[B" },
 	{ &setting.endpoints, "domicile/ClientBuilder", "endpoints", "[B" },
 	{ &setting.region, "domicile/ClientBuilder", "region", "[B" },
 	{ &setting.ca_file, "domicile/ClientBuilder", "caFile", "[B" },
@@ -157,6 +159,7 @@ struct arguments arguments_begin(JNIEnv *env, jobject options)
 	args.options.written_for = copy_text_field(&args, options, option.written_for);
 	args.options.read_for = copy_text_field(&args, options, option.read_for);
 	args.options.home = copy_text_field(&args, options, option.home);
+	args.options.require_home = copy_text_field(&args, options, option.require_home);
 	return args;
 }
 

@@ -44,6 +44,7 @@ static dom_options next_options(struct arguments *args)
 	options.written_for = read_text(args, read_field(args, given, "writtenFor"));
 	options.read_for = read_text(args, read_field(args, given, "readFor"));
 	options.home = read_text(args, read_field(args, given, "home"));
+	options.require_home = read_text(args, read_field(args, given, "requireHome"));
 	return options;
 }
 
@@ -151,6 +152,7 @@ static dom_range next_range(struct arguments *args)
 	range.home = read_text(args, read_field(args, given, "home"));
 	range.flags |= read_uint32(args, read_field(args, given, "reverse")) ? DOM_RANGE_REVERSE : 0;
 	range.flags |= read_uint32(args, read_field(args, given, "keysOnly")) ? DOM_RANGE_KEYS_ONLY : 0;
+	range.flags |= read_uint32(args, read_field(args, given, "index")) ? DOM_RANGE_INDEX : 0;
 	range.cursor = next_bytes(args);
 	range.limit = read_uint32(args, arguments_next(args));
 	return range;

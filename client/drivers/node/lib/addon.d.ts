@@ -15,7 +15,9 @@ export type Operation<Args extends unknown[]> = (channel: Channel, options: Opti
  * (1) or delete (0), and the value its subject.
  */
 export type Step = { key: Buffer; version?: bigint; value?: Buffer; expiresAt?: bigint; claim?: number };
-export type Range = { prefix: Bytes; start?: Bytes; end?: Bytes; home?: string; reverse?: number; keysOnly?: number };
+export type Range = {
+	prefix: Bytes; start?: Bytes; end?: Bytes; home?: string; reverse?: number; keysOnly?: number; index?: number;
+};
 export type EventFields = { home: string; subject: Buffer | null; position: bigint };
 /** A dom_feed_info. */
 export type FeedFields = Omit<FeedInfo, 'name' | 'prefix' | 'existing'> & { flags: number };

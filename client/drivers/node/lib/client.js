@@ -52,7 +52,7 @@ class Client {
 
 	/** @type {api.Client['getMany']} */
 	async getMany(keys, options) {
-		const checked = validate.options(options, validate.CALL);
+		const checked = validate.options(options, validate.STRONG_READ);
 		const list = validate.keys(keys);
 		if (list.length === 0) return [];
 		if (list.length === 1) return [await this.getEntry(list[0], options)];
@@ -93,10 +93,7 @@ class Client {
 
 	/** @type {api.Client['scanPage']} */
 	async scanPage(prefix, options) {
-		if (options?.limit === undefined) throw new TypeError('scanPage needs a limit');
-		const listing = this.#listing(prefix, options), rows = [];
-		for await (const row of listing.rows()) rows.push(row);
-		return { rows, cursor: listing.cursor ?? null };
+		return await this.#listing(prefix, options).page();
 	}
 
 	/** @param {api.Bytes} prefix @param {api.ScanOptions} [options] */
@@ -113,7 +110,7 @@ class Client {
 	/** @type {api.Client['transaction']} */
 	async transaction(body, options) {
 		validate.callback(body, 'the transaction');
-		const checked = { timeoutMs: this.#timeoutMs, ...validate.options(options, validate.WRITE) };
+		const checked = { timeoutMs: this.#timeoutMs, ...validate.options(options, validate.TRANSACTION) };
 		return await runTransaction(this.#channel, this.#queues, body, checked);
 	}
 

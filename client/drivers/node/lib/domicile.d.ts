@@ -91,6 +91,8 @@ export interface WriteOptions extends DeleteOptions {
 	expiresAt?: Date | number;
 	/** The policy that becomes the home of the key's subject, if it has none. */
 	home?: string;
+	/** Like `home`, but the write fails with PolicyMismatchError if a subject has another home. */
+	requireHome?: string;
 }
 
 /** The expiry options apply only if the key is new. */
@@ -111,14 +113,16 @@ export interface ListOptions extends ReadOptions, ReadFor {
 	limit?: number;
 	/** Rows per request. Default 1,000. */
 	pageSize?: number;
+	/** From a page with the same prefix, home and direction. */
+	cursor?: string;
 }
 
 export interface ScanOptions extends ListOptions {
 	reverse?: boolean;
 	/** Values are empty. */
 	keysOnly?: boolean;
-	/** From a page with the same prefix, home and direction. */
-	cursor?: string;
+	/** With `home`: send it the prefix and bounds, which name no subject before their first `{`. */
+	index?: boolean;
 }
 
 export interface WatchOptions extends Pick<Options, 'signal' | 'policy' | 'timeoutMs'> {
@@ -179,6 +183,12 @@ export interface Page {
 	cursor: string | null;
 }
 
+export interface SubjectPage {
+	subjects: Located[];
+	/** Continues the list on any client; null at its end. It contains names. */
+	cursor: string | null;
+}
+
 export interface WriteResult {
 	version: bigint;
 	/** Only one copy and the witness have acknowledged the write. */
@@ -195,7 +205,7 @@ export interface Client {
 	get(key: Bytes, options?: ReadOptions & ReadFor): Promise<Buffer | null>;
 	getEntry(key: Bytes, options?: ReadOptions & ReadFor): Promise<Entry | null>;
 	/** Reads the keys as of one instant. A large value among several keys is a TooLargeError. */
-	getMany(keys: readonly Bytes[], options?: Options): Promise<(Entry | null)[]>;
+	getMany(keys: readonly Bytes[], options?: Options & ReadFor): Promise<(Entry | null)[]>;
 	put(key: Bytes, value: Bytes, options?: WriteOptions): Promise<WriteResult>;
 	/** Fails with ConflictError unless the key has this version (`0n`: absent). */
 	compareAndSet(key: Bytes, version: bigint, value: Bytes, options?: WriteOptions): Promise<WriteResult>;
@@ -208,7 +218,10 @@ export interface Client {
 	delete(key: Bytes, options?: DeleteOptions): Promise<DeleteResult>;
 	/** Keys in byte order. The timeout applies to each page. */
 	scan(prefix: Bytes, options?: ScanOptions): AsyncGenerator<Row, void, undefined>;
-	/** The first `limit` rows of `scan`, and a cursor that continues after them. */
+	/**
+	 * Up to `limit` rows of `scan`, and a cursor that continues after them. A page of at most `pageSize` rows shows
+	 * each shard at one instant. It may be short although more follow.
+	 */
 	scanPage(prefix: Bytes, options: ScanOptions & { limit: number }): Promise<Page>;
 	watch(prefix: Bytes, options?: WatchOptions): Watch;
 	/**
@@ -217,7 +230,7 @@ export interface Client {
 	 * it runs again only if it made several reads and they no longer hold. Each request gets the whole timeout.
 	 * The commit waits for reads that `body` left open, and fails with InvalidError if `txn` is used after one of them.
 	 */
-	transaction<T>(body: (txn: Transaction) => T | Promise<T>, options?: WriteOptions): Promise<T>;
+	transaction<T>(body: (txn: Transaction) => T | Promise<T>, options?: WriteOptions & ReadFor): Promise<T>;
 	/** Whether both keys are in one shard or subject, which makes a transaction on them cheaper. */
 	keysTogether(a: Bytes, b: Bytes): boolean;
 	/** Stores up to 5 GiB, for example from a Readable. If `source` fails, the key keeps its value. */
@@ -285,7 +298,7 @@ export interface Subject {
 /** `subject` is a subject's name or any of its keys. */
 export interface Subjects {
 	/** Null if the subject has no home. */
-	get(subject: Bytes, options?: Options & ReadFor): Promise<Subject | null>;
+	get(subject: Bytes, options?: ReadOptions & ReadFor): Promise<Subject | null>;
 	/** Gives a subject its first home. Fails with ConflictError if it has another. */
 	set(subject: Bytes, policy: string, options?: DeleteOptions): Promise<void>;
 	/** The same for up to 10,000 pairs of subject and policy. Resolves to null or an error for each. */
@@ -296,11 +309,13 @@ export interface Subjects {
 	/** Queues an erasure, which the cluster finishes without the caller. A subject without a home is no error. */
 	erase(subject: Bytes, options?: DeleteOptions): Promise<void>;
 	/** Waits until no move or erasure is in progress. */
-	wait(subject: Bytes, options?: Options & ReadFor): Promise<Subject | null>;
+	wait(subject: Bytes, options?: ReadOptions & ReadFor): Promise<Subject | null>;
 	/** Waits, then removes the subject's bytes from its former homes. `home` is null after an erasure. */
 	receipt(subject: Bytes, home: string | null, options?: DeleteOptions): Promise<Receipt>;
 	/** The subjects that have keys or aliases, by name. `prefix` is that of a subject binding. */
 	list(prefix: Bytes, options?: ListOptions): AsyncGenerator<Located, void, undefined>;
+	/** Like `scanPage`, for `list`. */
+	listPage(prefix: Bytes, options: ListOptions & { limit: number }): Promise<SubjectPage>;
 	/** All keys as of one instant, with each large value whole in memory. After ConflictError, start again. */
 	export(subject: Bytes, options?: Options & ReadFor): AsyncGenerator<WholeRow, void, undefined>;
 }
@@ -314,7 +329,7 @@ export interface Located {
 /** Second names of subjects, such as email addresses, that are unique in the cluster. */
 export interface Aliases {
 	/** Fails with ConflictError if another subject has the alias. */
-	set(alias: Bytes, subject: Bytes, options?: DeleteOptions & Pick<WriteOptions, 'home'>): Promise<void>;
+	set(alias: Bytes, subject: Bytes, options?: DeleteOptions & Pick<WriteOptions, 'home' | 'requireHome'>): Promise<void>;
 	get(alias: Bytes, options?: ReadOptions & ReadFor): Promise<Located | null>;
 	/** Resolves to whether it existed. */
 	delete(alias: Bytes, options?: DeleteOptions): Promise<boolean>;

@@ -10,6 +10,9 @@ const { native } = require('./native');
 
 const PAGE_SIZE = 1000;
 
+/** @param {api.Row} row Of a list of subjects. */
+const toLocated = ({ key, value }) => ({ subject: key, home: String(value) });
+
 /** One scan or list of subjects. */
 class Listing {
 	#fetch;
@@ -19,13 +22,27 @@ class Listing {
 	 * @param {Channel} channel @param {typeof native.scan} operation @param {Buffer} prefix
 	 * @param {validate.Checked<typeof validate.SCAN>} options
 	 */
-	constructor(channel, operation, prefix, { after, start, end, home, reverse, keysOnly, cursor, ...options } = {}) {
+	constructor(channel, operation, prefix,
+		{ after, start, end, home, reverse, keysOnly, index, cursor, ...options } = {}) {
 		if (after?.length && (!start || after.compare(start) >= 0)) start = Buffer.concat([after, Buffer.of(0)]);
-		const range = { prefix, start, end, home, reverse, keysOnly };
+		const range = { prefix, start, end, home, reverse, keysOnly, index };
 		/** Behind the last page fetched. */
 		this.cursor = cursor;
 		this.#options = options;
 		this.#fetch = (/** @type {number} */ limit) => channel.call(operation, options, range, this.cursor, limit);
+	}
+
+	/** A short reply ends the page, since the next would be of a later instant. @returns {Promise<api.Page>} */
+	async page() {
+		const { limit, pageSize = PAGE_SIZE } = this.#options, rows = [];
+		if (limit === undefined) throw new TypeError('a page needs a limit');
+		for (;;) {
+			const reply = (await this.#fetch(Math.min(limit - rows.length, pageSize))).check();
+			this.cursor = reply.cursor;
+			for (const row of reply.rows) rows.push(reply.toRow(row));
+			if (!reply.cursor || rows.length === limit || reply.rows.length < pageSize)
+				return { rows, cursor: reply.cursor ?? null };
+		}
 	}
 
 	async *rows() {
@@ -42,7 +59,7 @@ class Listing {
 	}
 
 	async *subjects() {
-		for await (const { key, value } of this.rows()) yield { subject: key, home: String(value) };
+		for await (const row of this.rows()) yield toLocated(row);
 	}
 }
 
@@ -72,4 +89,4 @@ async function* exportRows(channel, subject, options) {
 	} while (cursor);
 }
 
-module.exports = { Listing, exportRows };
+module.exports = { Listing, exportRows, toLocated };

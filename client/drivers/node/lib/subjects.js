@@ -2,7 +2,7 @@
 'use strict';
 /** @import * as api from './domicile' */
 
-const { Listing, exportRows } = require('./listing');
+const { Listing, exportRows, toLocated } = require('./listing');
 const { native } = require('./native');
 const validate = require('./validate');
 
@@ -17,7 +17,7 @@ class Subjects {
 
 	/** @type {api.Subjects['get']} */
 	async get(subject, options) {
-		const checked = validate.options(options, validate.SUBJECT_READ);
+		const checked = validate.options(options, validate.GET);
 		return (await this.#channel.call(native.subjectGet, checked, validate.bytes(subject, 'subject'))).toSubject();
 	}
 
@@ -55,7 +55,7 @@ class Subjects {
 
 	/** @type {api.Subjects['wait']} */
 	async wait(subject, options) {
-		const checked = validate.options(options, validate.SUBJECT_READ);
+		const checked = validate.options(options, validate.GET);
 		return (await this.#channel.call(native.subjectWait, checked, validate.bytes(subject, 'subject'))).toSubject();
 	}
 
@@ -68,13 +68,24 @@ class Subjects {
 
 	/** @type {api.Subjects['list']} */
 	list(prefix, options) {
+		return this.#listing(prefix, options).subjects();
+	}
+
+	/** @type {api.Subjects['listPage']} */
+	async listPage(prefix, options) {
+		const { rows, cursor } = await this.#listing(prefix, options).page();
+		return { subjects: rows.map(toLocated), cursor };
+	}
+
+	/** @param {api.Bytes} prefix @param {api.ListOptions} [options] */
+	#listing(prefix, options) {
 		const checked = validate.options(options, validate.LIST);
-		return new Listing(this.#channel, native.subjectList, validate.copy(prefix, 'prefix'), checked).subjects();
+		return new Listing(this.#channel, native.subjectList, validate.copy(prefix, 'prefix'), checked);
 	}
 
 	/** @type {api.Subjects['export']} */
 	export(subject, options) {
-		const checked = validate.options(options, validate.SUBJECT_READ);
+		const checked = validate.options(options, validate.STRONG_READ);
 		return exportRows(this.#channel, validate.copy(subject, 'subject'), checked);
 	}
 }

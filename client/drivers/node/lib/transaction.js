@@ -64,11 +64,11 @@ class Transaction {
 	#usedLate = false;
 
 	/** @param {Channel} channel @param {validate.CallOptions} options @param {Turn} turn */
-	constructor(channel, { timeoutMs, signal, session, policy, traceparent }, turn) {
+	constructor(channel, { timeoutMs, signal, session, policy, traceparent, readFor }, turn) {
 		this.#turn = turn;
 		turn.attempt = { running: () => !this.#ended, reading: () => this.#openReads.size > 0 };
 		this.#channel = channel;
-		this.#readOptions = { timeoutMs, signal, session, policy, traceparent };
+		this.#readOptions = { timeoutMs, signal, session, policy, traceparent, readFor };
 	}
 
 	/** @type {api.Transaction['get']} */
@@ -193,7 +193,8 @@ class Transaction {
 		}
 		if (this.#writes.size > 0 || this.#aliases.size > 0) {
 			const steps = [...expectations, ...this.#writes.values(), ...this.#aliases.values()];
-			this.committed = (await this.#channel.call(native.commit, options, steps)).check().toWriteResult();
+			const commitOptions = { ...options, readFor: undefined }; // The library refuses it on a write.
+			this.committed = (await this.#channel.call(native.commit, commitOptions, steps)).check().toWriteResult();
 		} else if (expectations.length > 0) {
 			await this.#verify(expectations);
 		}

@@ -137,17 +137,18 @@ const SET_MANY = { timeoutMs: milliseconds, signal, session: sessionHandle, trac
 const CALL = { ...SET_MANY, policy: text };
 const READ = { ...CALL, read: readLevel, stalenessMaxMs: milliseconds };
 const GET = { ...READ, readFor: text };
-const LIST = { ...GET, start: copy, end: copy, after: copy, home: text, limit: count, pageSize: count };
-const SCAN = { ...LIST, reverse: flag, keysOnly: flag, cursor: text };
+const LIST = { ...GET, start: copy, end: copy, after: copy, home: text, limit: count, pageSize: count, cursor: text };
+const SCAN = { ...LIST, reverse: flag, keysOnly: flag, index: flag };
 const DOWNLOAD = { ...GET, offset: size, length: size };
 const DELETE = { ...CALL, writtenFor: text };
-const WRITE = { ...DELETE, ttlMs: ttl, expiresAt: instant, home: text };
+const ALIAS_SET = { ...DELETE, home: text, requireHome: text };
+const WRITE = { ...ALIAS_SET, ttlMs: ttl, expiresAt: instant };
+const TRANSACTION = { ...WRITE, readFor: text };
 const ADD = { ...WRITE, min: int64, max: int64 };
 const UPLOAD = { ...WRITE, ifVersion: version, idleTimeoutMs: milliseconds };
 const ERASE = { ...DELETE, prefix: flag, wait: flag };
-const SUBJECT_READ = { ...CALL, readFor: text };
+const STRONG_READ = { ...CALL, readFor: text };
 const WATCH = { timeoutMs: milliseconds, signal, policy: text, token: copy, home: text };
-const ALIAS_SET = { ...DELETE, home: text };
 const FEED = { timeoutMs: milliseconds, signal };
 const FEED_CREATE = { ...FEED, home: text, existing: flag, maxBytes: integer(1, Number.MAX_SAFE_INTEGER) };
 const TRANSACTION_ALIAS = { expiresAt: instantOrNever };
@@ -190,6 +191,6 @@ function options(given, schema) {
 
 module.exports = {
 	bytes, callback, copy, int64, keys, options, text, version,
-	ADD, ALIAS_SET, CALL, CONNECT, CREDENTIALS, DELETE, DOWNLOAD, ERASE, FEED, FEED_CREATE, GET, LIST, SCAN, SET_MANY,
-	SUBJECT_READ, TRANSACTION_ALIAS, TRANSACTION_PUT, UPLOAD, WATCH, WRITE,
+	ADD, ALIAS_SET, CONNECT, CREDENTIALS, DELETE, DOWNLOAD, ERASE, FEED, FEED_CREATE, GET, LIST, SCAN, SET_MANY,
+	STRONG_READ, TRANSACTION, TRANSACTION_ALIAS, TRANSACTION_PUT, UPLOAD, WATCH, WRITE,
 };

@@ -15,7 +15,7 @@ from ._errors import (AccessDeniedError, BusyError, CancelledError, CannotConnec
                       QuorumUnavailableError, ReplacedError, ResidencyRefusedError, TimedOutError, TooLargeError,
                       UnknownOutcomeError, maybe_applied)
 from ._feed import AsyncFeed, FeedBatch, FeedEvent, FeedInfo
-from ._listing import Located, Page
+from ._listing import Located, Page, SubjectPage
 from ._options import ReadLevel, Session
 from ._results import DeleteResult, Entry, Subject, WriteResult
 from ._streams import AsyncDownload, AsyncUpload
@@ -29,8 +29,8 @@ __all__ = [
     "Download", "Entry", "Error", "Event", "Feed", "FeedBatch", "FeedEvent", "FeedInfo", "InvalidError", "Located",
     "NEVER", "NoMemoryError", "NotFoundError", "OutOfBoundsError", "Page", "Pending", "PolicyMismatchError",
     "QuorumUnavailableError", "ReadLevel", "ReplacedError", "ResidencyRefusedError", "Session", "Subject",
-    "TimedOutError", "TooLargeError", "Transaction", "UnknownOutcomeError", "Upload", "Watch", "WriteResult", "connect",
-    "connect_async", "maybe_applied",
+    "SubjectPage", "TimedOutError", "TooLargeError", "Transaction", "UnknownOutcomeError", "Upload", "Watch",
+    "WriteResult", "connect", "connect_async", "maybe_applied",
 ]
 
 # Tracebacks and pickles use the public names.

@@ -14,7 +14,7 @@ from ._client import AsyncClient
 from ._connection import Connection, ConnectOptions, Endpoints, parse_settings
 from ._errors import ClosedError, Error
 from ._feed import AsyncFeed, FeedBatch
-from ._options import GetOptions, PutOptions, WriteOptions, encode_options
+from ._options import GetOptions, PutOptions, TransactionOptions, WriteOptions, encode_options
 from ._results import DeleteResult, WriteResult, delete_result_of, value_of, write_result_of
 from ._streams import AsyncDownload, AsyncUpload
 from ._transaction import AsyncTransaction
@@ -117,6 +117,7 @@ class Client:
     subject_wait = _blocking(AsyncClient.subject_wait)
     subject_receipt = _blocking(AsyncClient.subject_receipt)
     subject_list = _iterating(AsyncClient.subject_list)
+    subject_page = _blocking(AsyncClient.subject_page)
     subject_export = _iterating(AsyncClient.subject_export)
     alias_set = _blocking(AsyncClient.alias_set)
     alias_get = _blocking(AsyncClient.alias_get)
@@ -156,7 +157,7 @@ class Client:
         call = _native.delete_key(self._handle(), as_bytes(key), encode_options(options, WriteOptions))
         return Pending(self, call, delete_result_of, writes=True)
 
-    def transaction(self, function: Callable[[Transaction], T], **options: Unpack[PutOptions]) -> T:
+    def transaction(self, function: Callable[[Transaction], T], **options: Unpack[TransactionOptions]) -> T:
         """Runs `function`, commits its writes and returns its result. Conflicts rerun it until the timeout."""
         async def attempt(transaction: AsyncTransaction) -> T:
             value = function(Transaction(transaction))

@@ -1,7 +1,6 @@
 """The API, as coroutines. The blocking client runs the same code with another Waiter."""
 from __future__ import annotations
 
-import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping
 from typing import TYPE_CHECKING, TypeVar
 
@@ -11,15 +10,14 @@ from ._arguments import (INT64_MAX, UINT64_MAX, Data, Duration, as_bytes, as_fla
 from ._connection import Connection, ConnectOptions, Endpoints, Pem, parse_settings
 from ._errors import Error, NotFoundError, make_error
 from ._feed import AsyncFeed, FeedInfo
-from ._listing import Listing, Located, Page, export_entries
-from ._options import (CallOptions, ExportOptions, FeedCreateOptions, FeedOptions, GetOptions, HomeOptions, PutOptions,
-                       RangeOptions, WriteOptions, encode_options)
+from ._listing import Listing, Located, Page, SubjectPage, export_entries, located_of
+from ._options import (FeedCreateOptions, FeedOptions, GetOptions, HomeOptions, PutOptions, RangeOptions,
+                       ReadForOptions, TransactionOptions, WriteOptions, encode_options)
 from ._results import (DeleteResult, Entry, Subject, WriteResult, check, delete_result_of, entries_of, entry_of,
                        receipt_of, result_of, small_value, subject_of, value_of, write_result_of)
 from ._streams import AsyncDownload, AsyncUpload
 from ._transaction import AsyncTransaction, read_entries, run_transaction
 from ._turns import Turns
-from ._waiting import AsyncioWaiter
 from ._watch import AsyncWatch
 
 if TYPE_CHECKING:
@@ -31,6 +29,8 @@ _IDLE_TIMEOUT_MAX_MS = 24 * 3600 * 1000
 
 async def connect_async(endpoints: Endpoints = None, **options: Unpack[ConnectOptions]) -> AsyncClient:
     """Like connect(), for asyncio."""
+    from ._asyncio_waiter import AsyncioWaiter
+
     return AsyncClient(await Connection.open(parse_settings(endpoints, options), AsyncioWaiter()))
 
 
@@ -55,13 +55,13 @@ class AsyncClient:
         call = _native.get(await self._handle(), as_bytes(key), encode_options(options, GetOptions))
         return entry_of(await self._wait(call))
 
-    async def get_many(self, keys: Iterable[Data], **options: Unpack[CallOptions]) -> list[bytes | None]:
+    async def get_many(self, keys: Iterable[Data], **options: Unpack[ReadForOptions]) -> list[bytes | None]:
         """Returns the values of up to 10,000 keys as of one instant, with None for each absent key."""
         return [small_value(entry) for entry in await self.get_entries(keys, **options)]
 
-    async def get_entries(self, keys: Iterable[Data], **options: Unpack[CallOptions]) -> list[Entry | None]:
+    async def get_entries(self, keys: Iterable[Data], **options: Unpack[ReadForOptions]) -> list[Entry | None]:
         """Like get_many(), with versions and other metadata."""
-        return await read_entries(self._connection, as_keys(keys), encode_options(options, CallOptions))
+        return await read_entries(self._connection, as_keys(keys), encode_options(options, ReadForOptions))
 
     async def put(self, key: Data, value: Data, **options: Unpack[PutOptions]) -> WriteResult:
         """Stores a value of up to 1 MiB."""
@@ -90,7 +90,7 @@ class AsyncClient:
         return delete_result_of(await self._wait(call, writes=True))
 
     async def transaction(self, function: Callable[[AsyncTransaction], Awaitable[T]],
-                          **options: Unpack[PutOptions]) -> T:
+                          **options: Unpack[TransactionOptions]) -> T:
         """Runs `function`, commits its writes and returns its result. Conflicts rerun it until the timeout."""
         return await run_transaction(self._connection, self._turns, function, options)
 
@@ -99,10 +99,11 @@ class AsyncClient:
         return Listing(self._connection, _native.scan, prefix, options).entries(limit)
 
     async def scan_page(self, prefix: Data, limit: int, **options: Unpack[RangeOptions]) -> Page:
-        """Returns the first `limit` entries of scan(), and a cursor that continues after them."""
-        listing = Listing(self._connection, _native.scan, prefix, options)
-        entries = [entry async for entry in listing.entries(limit)]
-        return Page(entries, listing.cursor.decode() or None)
+        """Returns up to `limit` entries of scan(), and a cursor that continues after them.
+
+        A page of at most `page_size` entries shows each shard at one instant. It may be short although more follow.
+        """
+        return await Listing(self._connection, _native.scan, prefix, options).page(limit)
 
     def watch(self, prefix: Data, *, token: Data | None = None, policy: str | None = None,
               home: str | None = None) -> AsyncWatch:
@@ -205,9 +206,14 @@ class AsyncClient:
                            **options: Unpack[RangeOptions]) -> AsyncIterator[Located]:
         """Yields the subjects of a binding that have keys or aliases, by name."""
         async for row in Listing(self._connection, _native.subject_list, prefix, options).entries(limit):
-            yield Located(row.key, (row.value or b"").decode())
+            yield located_of(row)
 
-    def subject_export(self, subject: Data, **options: Unpack[ExportOptions]) -> AsyncIterator[Entry]:
+    async def subject_page(self, prefix: Data, limit: int, **options: Unpack[RangeOptions]) -> SubjectPage:
+        """Like scan_page(), for subject_list()."""
+        rows, cursor = await Listing(self._connection, _native.subject_list, prefix, options).page(limit)
+        return SubjectPage([located_of(row) for row in rows], cursor)
+
+    def subject_export(self, subject: Data, **options: Unpack[ReadForOptions]) -> AsyncIterator[Entry]:
         """Yields all of a subject's keys as of one instant, with whole values. After ConflictError, start again."""
         return export_entries(self._connection, subject, options)
 
@@ -247,6 +253,8 @@ class AsyncClient:
 
     async def close(self) -> None:
         """Lets open writes finish, unless none does for 2 s. Other open calls and later ones raise ClosedError."""
+        import asyncio  # See _asyncio_waiter.py.
+
         await asyncio.shield(asyncio.get_running_loop().run_in_executor(None, self._connection.close))
 
     async def __aenter__(self) -> AsyncClient:

@@ -1,7 +1,7 @@
 """One exception type for each dom_status."""
 from __future__ import annotations
 
-import asyncio
+import sys
 
 from . import _native
 
@@ -125,6 +125,8 @@ def maybe_applied(exception: BaseException) -> bool:
     """
     if hasattr(exception, "maybe_applied"):
         return bool(exception.maybe_applied)
+    if (asyncio := sys.modules.get("asyncio")) is None:  # See _asyncio_waiter.py.
+        return True
     original = exception.__cause__ or exception.__context__
     from_asyncio = isinstance(exception, (asyncio.CancelledError, asyncio.TimeoutError))
     return maybe_applied(original) if from_asyncio and isinstance(original, asyncio.CancelledError) else True

@@ -6,6 +6,7 @@ from __future__ import annotations
 
 import os
 import sys
+import time
 import weakref
 from collections.abc import Callable
 from importlib import import_module
@@ -20,6 +21,8 @@ class Scheduler(NamedTuple):
     """The functions of gevent or eventlet that the driver uses."""
 
     get_hub: Callable[[], object]
+    may_switch: Callable[[], bool]  # This thread has a hub, and another greenlet than the hub's is running.
+    sleep_thread: Callable[[float], None]  # time.sleep() as it was before the patching.
     spawn: Callable[[Callable[[], None]], Any]
     sleep: Callable[[float], None]
     semaphore: Callable[[int], Any]
@@ -35,8 +38,10 @@ def _gevent() -> Scheduler:
         with gevent.get_hub().loop.io(descriptor, 1, ref=False) as readable:
             socket.wait(readable)
 
-    return Scheduler(gevent.get_hub, gevent.spawn, gevent.sleep, import_module("gevent.lock").Semaphore,
-                     socket.wait_read, wait_in_background,
+    existing_hub = import_module("gevent.hub")._get_hub
+    return Scheduler(gevent.get_hub, lambda: existing_hub() not in (None, gevent.getcurrent()),
+                     import_module("gevent.monkey").get_original("time", "sleep"), gevent.spawn, gevent.sleep,
+                     import_module("gevent.lock").Semaphore, socket.wait_read, wait_in_background,
                      lambda function, *arguments: gevent.get_hub().threadpool.apply(function, arguments))
 
 
@@ -46,14 +51,18 @@ def _eventlet() -> Scheduler:
     def wait_readable(descriptor: int) -> None:
         hubs.trampoline(descriptor, read=True)
 
-    return Scheduler(hubs.get_hub, eventlet.spawn, eventlet.sleep, eventlet.Semaphore, wait_readable, wait_readable,
-                     import_module("eventlet.tpool").execute)
+    def may_switch() -> bool:
+        hub = getattr(hubs._threadlocal, "hub", None)
+        return hub is not None and hub.greenlet is not eventlet.getcurrent()
+
+    return Scheduler(hubs.get_hub, may_switch, eventlet.patcher.original("time").sleep, eventlet.spawn, eventlet.sleep,
+                     eventlet.Semaphore, wait_readable, wait_readable, import_module("eventlet.tpool").execute)
 
 
 _scheduler: Scheduler | None = None  # Patching cannot be undone.
 
 
-def scheduler() -> Scheduler | None:
+def library() -> Scheduler | None:
     """None if the process uses ordinary threads."""
     global _scheduler
     if _scheduler is None:
@@ -63,6 +72,23 @@ def scheduler() -> Scheduler | None:
         if patched := getattr(sys.modules.get("eventlet.patcher"), "is_monkey_patched", None):
             _scheduler = _eventlet() if patched("socket") or patched("thread") else _scheduler
     return _scheduler
+
+
+def scheduler() -> Scheduler | None:
+    """None if the caller must block its thread.
+
+    A thread without a hub, such as a worker of a thread pool, has no other greenlet to run, and a hub that was made for
+    it could outlive it. The hub itself cannot wait, and yet runs signal handlers.
+    """
+    green = library()
+    return green if green and green.may_switch() else None
+
+
+def sleep(seconds: float) -> None:
+    if green := library():
+        (green.sleep if green.may_switch() else green.sleep_thread)(seconds)
+    else:
+        time.sleep(seconds)
 
 
 class _Dispatcher:

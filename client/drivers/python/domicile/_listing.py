@@ -7,7 +7,7 @@ from typing import Any, NamedTuple, Optional
 from . import _native
 from ._arguments import UINT32_MAX, UINT64_MAX, Data, as_bytes, as_flag, as_integer, as_optional_text
 from ._connection import Connection
-from ._options import ExportOptions, GetOptions, RangeOptions, check_names, encode_options
+from ._options import ReadForOptions, GetOptions, RangeOptions, check_names, encode_options
 from ._results import Entry, check, entries_of
 
 _PAGE_SIZE = 1000
@@ -27,6 +27,17 @@ class Located(NamedTuple):
     home: str
 
 
+class SubjectPage(NamedTuple):
+    """Part of a list of subjects."""
+
+    subjects: list[Located]
+    cursor: Optional[str]  # Continues the list on any client; None at its end. It contains names.
+
+
+def located_of(row: Entry) -> Located:
+    return Located(row.key, (row.value or b"").decode())
+
+
 class Listing:
     """One scan or list of subjects. `cursor` is behind the last page fetched."""
 
@@ -41,25 +52,40 @@ class Listing:
         self._range = (as_bytes(prefix), first, as_bytes(given.pop("end", b"")),
                        as_optional_text("home", given.pop("home", None)),
                        as_flag("reverse", given.pop("reverse", False)),
-                       as_flag("keys_only", given.pop("keys_only", False)))
+                       as_flag("keys_only", given.pop("keys_only", False)),
+                       as_flag("index", given.pop("index", False)))
         self._page_size = as_integer("page_size", given.pop("page_size", _PAGE_SIZE), 1, UINT32_MAX)
         self._options = encode_options(given, GetOptions)
+
+    async def _fetch(self, left: int) -> list[Entry]:
+        call = self._start(await self._connection.handle(), self._range, self.cursor, min(left, self._page_size),
+                           self._options)
+        page = entries_of(check(await self._connection.waiter.wait(call)))
+        self.cursor = _native.call_cursor(call)
+        return page
+
+    async def page(self, limit: int) -> Page:
+        """A short reply ends the page, since the next would be of a later instant."""
+        left, entries = as_integer("limit", limit, 1), []
+        while True:
+            fetched = await self._fetch(left)
+            entries += fetched
+            left -= len(fetched)
+            if not self.cursor or left == 0 or len(fetched) < self._page_size:
+                return Page(entries, self.cursor.decode() or None)
 
     async def entries(self, limit: int | None) -> AsyncIterator[Entry]:
         left = UINT64_MAX if limit is None else as_integer("limit", limit, 1)
         while left > 0:
-            call = self._start(await self._connection.handle(), self._range, self.cursor, min(left, self._page_size),
-                               self._options)
-            page = entries_of(check(await self._connection.waiter.wait(call)))
-            self.cursor = _native.call_cursor(call)
+            page = await self._fetch(left)
             left = left - len(page) if self.cursor else 0
             for entry in page:
                 yield entry
 
 
-async def export_entries(connection: Connection, subject: Data, options: ExportOptions) -> AsyncIterator[Entry]:
+async def export_entries(connection: Connection, subject: Data, options: ReadForOptions) -> AsyncIterator[Entry]:
     """Joins the rows that follow a large value's first row into that value."""
-    name, encoded = as_bytes(subject), encode_options(options, ExportOptions)
+    name, encoded = as_bytes(subject), encode_options(options, ReadForOptions)
     cursor, content = b"", bytearray()
     large: Entry | None = None
     while True:

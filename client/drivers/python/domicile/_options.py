@@ -11,7 +11,7 @@ from ._errors import InvalidError, make_error
 
 ReadLevel = Literal["strong", "session", "bounded", "nearest"]
 _READ_LEVELS: dict[object, int] = {None: 0, "strong": 1, "session": 2, "bounded": 3, "nearest": 4}
-_TEXT_OPTIONS = ("policy", "traceparent", "written_for", "home", "read_for")
+_TEXT_OPTIONS = ("policy", "traceparent", "written_for", "home", "read_for", "require_home")
 
 
 class Session:
@@ -41,11 +41,11 @@ class CallOptions(TypedDict, total=False):
     traceparent: Optional[str]  # W3C Trace Context.
 
 
-class ExportOptions(CallOptions, total=False):
+class ReadForOptions(CallOptions, total=False):
     read_for: Optional[str]  # A place that the policy's read_from must allow too.
 
 
-class GetOptions(ExportOptions, total=False):
+class GetOptions(ReadForOptions, total=False):
     read: Optional[ReadLevel]
     staleness_max: Optional[Duration]  # Required by read="bounded".
 
@@ -57,7 +57,8 @@ class RangeOptions(GetOptions, total=False):
     reverse: Optional[bool]
     keys_only: Optional[bool]  # Values are empty.
     home: Optional[str]  # Only the keys that this policy stores.
-    cursor: Optional[str]  # From scan_page(), with the same prefix, home and direction.
+    index: Optional[bool]  # With `home`: send it the prefix and bounds, which name no subject before their first {.
+    cursor: Optional[str]  # From a page with the same prefix, home and direction.
     page_size: Optional[int]  # Rows per request.
 
 
@@ -67,11 +68,16 @@ class WriteOptions(CallOptions, total=False):
 
 class HomeOptions(WriteOptions, total=False):
     home: Optional[str]  # The home of the key's subject, if it has none yet.
+    require_home: Optional[str]  # The same, but another home raises PolicyMismatchError.
 
 
 class PutOptions(HomeOptions, total=False):
     ttl: Optional[Duration]
     expires_at: Optional[Instant]
+
+
+class TransactionOptions(PutOptions, total=False):
+    read_for: Optional[str]  # Applies to its reads.
 
 
 class FeedOptions(TypedDict, total=False):

@@ -12,7 +12,7 @@ from . import _native
 from ._arguments import INT64_MAX, Data, Instant, as_bytes, as_flag, as_integer, as_keys, duration_ms, expiry_ms
 from ._connection import Connection
 from ._errors import CancelledError, ClosedError, ConflictError, Error, InvalidError
-from ._options import CallOptions, PutOptions, encode_options
+from ._options import ReadForOptions, TransactionOptions, encode_options
 from ._results import Entry, WriteResult, check, entries_of, entry_of, small_value, write_result_of
 from ._turns import Turn, Turns
 
@@ -185,10 +185,10 @@ class AsyncTransaction:
 
 
 async def run_transaction(connection: Connection, turns: Turns, function: Callable[[AsyncTransaction], Awaitable[T]],
-                          options: PutOptions) -> T:
+                          options: TransactionOptions) -> T:
     """Each request gets the whole timeout: a commit with only what is left could end with an unknown outcome."""
-    commit_options = encode_options(options, PutOptions)
-    read_options = encode_options({name: options.get(name) for name in CallOptions.__annotations__}, CallOptions)
+    commit_options = encode_options({**options, "read_for": None}, TransactionOptions)
+    read_options = encode_options({name: options.get(name) for name in ReadForOptions.__annotations__}, ReadForOptions)
     timeout_ms = duration_ms("timeout", options.get("timeout")) or connection.settings.timeout_ms
     deadline = time.monotonic() + timeout_ms / 1000
     backoff = _BACKOFF_FIRST_SECONDS

@@ -1,6 +1,8 @@
 /* Waits for calls, directly or through a completion queue, and reads their results. */
 #include "client/drivers/python/native/native.h"
 
+#include <poll.h>
+
 enum { SIGNAL_CHECK_MS = 50, TAKE_MAX = 256 };
 
 static bool wait_without_gil(dom_call *call)
@@ -234,6 +236,19 @@ static PyObject *queue_take_log(PyObject *Py_UNUSED(module), PyObject *capsule)
 	return line;
 }
 
+/* Blocks the thread itself, which select.poll() no longer does after monkey-patching. It may return early. */
+static PyObject *queue_wait(PyObject *Py_UNUSED(module), PyObject *capsule)
+{
+	dom_queue *queue = PyCapsule_GetPointer(capsule, QUEUE);
+
+	if (queue == NULL)
+		return NULL;
+	PyThreadState *thread = PyEval_SaveThread();
+	poll(&(struct pollfd){ .fd = dom_queue_fd(queue), .events = POLLIN }, 1, -1);
+	PyEval_RestoreThread(thread);
+	return none();
+}
+
 static PyObject *queue_wake(PyObject *Py_UNUSED(module), PyObject *capsule)
 {
 	dom_queue *queue = PyCapsule_GetPointer(capsule, QUEUE);
@@ -259,6 +274,7 @@ PyMethodDef call_functions[] = {
 	{ "queue_add", queue_add, METH_VARARGS, NULL },
 	{ "queue_take_calls", queue_take_calls, METH_O, NULL },
 	{ "queue_take_log", queue_take_log, METH_O, NULL },
+	{ "queue_wait", queue_wait, METH_O, NULL },
 	{ "queue_wake", queue_wake, METH_O, NULL },
 	{ 0 },
 };

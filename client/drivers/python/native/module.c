@@ -70,9 +70,9 @@ int to_options(PyObject *object, void *options)
 	*out = (dom_options)DOM_OPTIONS;
 	if (object == Py_None)
 		return 1;
-	return PyArg_ParseTuple(object, "IIIOKLzzzzz", &out->timeout_ms, &out->read, &out->staleness_max_ms, &session,
+	return PyArg_ParseTuple(object, "IIIOKLzzzzzz", &out->timeout_ms, &out->read, &out->staleness_max_ms, &session,
 		       &out->ttl_ms, &out->expires_at_ms, &out->policy, &out->traceparent, &out->written_for,
-		       &out->home, &out->read_for) &&
+		       &out->home, &out->read_for, &out->require_home) &&
 	       (session == Py_None || to_session(session, &out->session));
 }
 

@@ -33,14 +33,15 @@ static PyObject *start_with_range(range_operation *start, PyObject *args)
 {
 	dom_client *client;
 	dom_range range = { .size = sizeof(range) };
-	int reverse, keys_only;
+	int reverse, keys_only, index;
 	dom_options options;
 
-	if (!PyArg_ParseTuple(args, "O&(O&O&O&zpp)O&IO&", to_client, &client, to_bytes, &range.prefix, to_bytes,
-		    &range.start, to_bytes, &range.end, &range.home, &reverse, &keys_only, to_bytes, &range.cursor,
-		    &range.limit, to_options, &options))
+	if (!PyArg_ParseTuple(args, "O&(O&O&O&zppp)O&IO&", to_client, &client, to_bytes, &range.prefix, to_bytes,
+		    &range.start, to_bytes, &range.end, &range.home, &reverse, &keys_only, &index, to_bytes,
+		    &range.cursor, &range.limit, to_options, &options))
 		return NULL;
-	range.flags = (reverse ? DOM_RANGE_REVERSE : 0) | (keys_only ? DOM_RANGE_KEYS_ONLY : 0);
+	range.flags = (reverse ? DOM_RANGE_REVERSE : 0) | (keys_only ? DOM_RANGE_KEYS_ONLY : 0) |
+		      (index ? DOM_RANGE_INDEX : 0);
 	return wrap_call(start(client, &range, &options));
 }
 

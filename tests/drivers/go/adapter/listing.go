@@ -23,6 +23,11 @@ func (r *request) runListing(c *domicile.Client, opts []domicile.Option) error {
 		return err
 	case "subject_list":
 		return iterate(r, c.ListSubjects(ctx, r.keyRange(), opts...), formatSubject)
+	case "subject_page":
+		page, err := c.ListSubjectsPage(ctx, r.keyRange(), opts...)
+		r.set("cursor", page.Cursor)
+		setRows(r, page.Subjects, formatSubject)
+		return err
 	case "subject_export":
 		return iterate(r, c.ExportSubject(ctx, subject, opts...), func(e domicile.Entry) string {
 			return fmt.Sprintf("%x:%x:%d", e.Key, sha256.Sum256(e.Value), e.Version)

@@ -30,6 +30,8 @@ func (r *request) options() (opts []domicile.Option) {
 		"traceparent":      domicile.Traceparent(r.fields["traceparent"]),
 		"written_for":      domicile.WrittenFor(r.fields["written_for"]),
 		"read_for":         domicile.ReadFor(r.fields["read_for"]),
+		"require_home":     domicile.RequireHome(r.fields["require_home"]),
+		"index":            domicile.Index(),
 		"home":             domicile.Home(r.fields["home"]),
 	}
 	if r.fields["ttl_ms"] == "none" {

@@ -18,6 +18,7 @@ final class CallOptions {
     byte[] writtenFor;
     byte[] readFor;
     byte[] home;
+    byte[] requireHome;
 
     static CallOptions of(Option... options) {
         CallOptions result = new CallOptions();
@@ -52,7 +53,7 @@ final class CallOptions {
 
     private boolean hasKeyOptions() {
         return (read | stalenessMaxMs | ttlMs | expiresAtMs) != 0
-                || Stream.of(session, traceparent, writtenFor, readFor).anyMatch(Objects::nonNull);
+                || Stream.of(session, traceparent, writtenFor, readFor, requireHome).anyMatch(Objects::nonNull);
     }
 
     /** Returns those of a transaction's options that apply to its reads. */
@@ -69,6 +70,7 @@ final class CallOptions {
         result.expiresAtMs = expiresAtMs;
         result.writtenFor = writtenFor;
         result.home = home;
+        result.requireHome = requireHome;
         return result;
     }
 

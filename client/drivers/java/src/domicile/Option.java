@@ -73,13 +73,19 @@ public final class Option {
         return new Option(options -> options.home = text);
     }
 
+    /** Like {@link #home} for a write, which is also refused if a subject has another home. */
+    public static Option requireHome(String policy) {
+        byte[] text = Arguments.text("requireHome", policy);
+        return new Option(options -> options.requireHome = text);
+    }
+
     /** Refuses a write unless the policy allows it from this place as well as the client's. */
     public static Option writtenFor(String place) {
         byte[] text = Arguments.text("writtenFor", place);
         return new Option(options -> options.writtenFor = text);
     }
 
-    /** Refuses a get unless the policy allows it from this place as well as the client's. */
+    /** Refuses a read unless the policy allows it from this place as well as the client's. */
     public static Option readFor(String place) {
         byte[] text = Arguments.text("readFor", place);
         return new Option(options -> options.readFor = text);

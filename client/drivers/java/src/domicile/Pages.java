@@ -1,5 +1,6 @@
 package domicile;
 
+import java.util.ArrayList;
 import java.util.Collections;
 import java.util.Iterator;
 import java.util.List;
@@ -33,14 +34,29 @@ abstract class Pages implements Iterator<Entry> {
                 Spliterators.spliteratorUnknownSize(this, Spliterator.ORDERED | Spliterator.NONNULL), false);
     }
 
+    /** A short reply ends the page, since the next would be of a later instant. */
+    List<Entry> onePage(int pageSize) {
+        List<Entry> entries = new ArrayList<>();
+        List<Entry> fetched;
+        do {
+            fetched = advance();
+            entries.addAll(fetched);
+        } while (left > 0 && fetched.size() == pageSize);
+        return Collections.unmodifiableList(entries);
+    }
+
+    private List<Entry> advance() {
+        Reply reply = fetch();
+        List<Entry> entries = decode(reply);
+        cursor = reply.cursor();
+        left = cursor == null ? 0 : left - entries.size();
+        return entries;
+    }
+
     @Override
     public boolean hasNext() {
         while (!page.hasNext() && left > 0) {
-            Reply reply = fetch();
-            List<Entry> entries = decode(reply);
-            page = entries.iterator();
-            cursor = reply.cursor();
-            left = cursor == null ? 0 : left - entries.size();
+            page = advance().iterator();
         }
         return page.hasNext();
     }

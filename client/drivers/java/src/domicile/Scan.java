@@ -15,6 +15,7 @@ import java.util.stream.Stream;
 public final class Scan implements Iterable<Entry> {
     private static final int REVERSE = 1;
     private static final int KEYS_ONLY = 2;
+    private static final int INDEX = 4;
     private static final int PAGE_SIZE = 1000;
 
     private final Client owner;
@@ -24,6 +25,9 @@ public final class Scan implements Iterable<Entry> {
 
     /** Part of a scan. The cursor continues it on any client, and is empty at its end. It contains keys. */
     public record Page(List<Entry> entries, Optional<String> cursor) { }
+
+    /** The same for a list of subjects. */
+    public record SubjectPage(List<Located> subjects, Optional<String> cursor) { }
 
     /** Never changes once a scan has it. */
     private static final class Range implements Cloneable {
@@ -84,6 +88,14 @@ public final class Scan implements Iterable<Entry> {
         return with(next -> next.flags |= KEYS_ONLY);
     }
 
+    /**
+     * Returns a scan that sends its prefix and bounds to the policy of {@link Option#home}. They must name no subject
+     * before their first opening brace.
+     */
+    public Scan index() {
+        return with(next -> next.flags |= INDEX);
+    }
+
     /** Returns a scan of at most this many entries in all. */
     public Scan limit(int entries) {
         return with(next -> next.limit = Arguments.positive("limit", entries));
@@ -99,11 +111,21 @@ public final class Scan implements Iterable<Entry> {
         return with(next -> next.pageSize = Arguments.positive("pageSize", entries));
     }
 
-    /** Fetches the first entries, and a cursor that continues after them. The argument replaces {@link #limit}. */
+    /**
+     * Fetches the first entries, and a cursor that continues after them. The argument replaces {@link #limit}. A page
+     * of at most {@link #pageSize} entries shows each shard at one instant. It may be short although more follow.
+     */
     public Page page(int limit) {
         Pages pages = limit(limit).pages(false);
-        List<Entry> entries = pages.stream().toList();
+        List<Entry> entries = pages.onePage(range.pageSize);
         return new Page(entries, Reply.optionalText(pages.cursor));
+    }
+
+    /** Like {@link #page}, for {@link #subjects}. */
+    public SubjectPage subjectPage(int limit) {
+        Pages pages = limit(limit).pages(true);
+        List<Located> subjects = pages.onePage(range.pageSize).stream().map(Scan::located).toList();
+        return new SubjectPage(subjects, Reply.optionalText(pages.cursor));
     }
 
     /** Returns the entries as a lazy stream. */
@@ -113,7 +135,7 @@ public final class Scan implements Iterable<Entry> {
 
     /** Returns the subjects with keys or aliases, by name, as a lazy stream. The prefix is a subject binding's. */
     public Stream<Located> subjects() {
-        return pages(true).stream().map(row -> new Located(row.key(), row.value().toString()));
+        return pages(true).stream().map(Scan::located);
     }
 
     @Override
@@ -124,6 +146,10 @@ public final class Scan implements Iterable<Entry> {
     @Override
     public Iterator<Entry> iterator() {
         return pages(false);
+    }
+
+    private static Located located(Entry row) {
+        return new Located(row.key(), row.value().toString());
     }
 
     private Scan with(Consumer<Range> change) {

@@ -68,7 +68,7 @@ public final class Subjects {
         return receipt(subject, null, options);
     }
 
-    /** Returns the subjects of a binding that have keys or aliases. For a part of them, see {@link Scan#subjects}. */
+    /** Returns the subjects of a binding that have keys or aliases. For a part, see {@link Scan#subjectPage}. */
     public Stream<Located> list(Bytes prefix, Option... options) {
         return owner.scan(prefix, options).subjects();
     }
