@@ -9,7 +9,7 @@ LEVEL_1fbfdfac := 4
 ifeq ($(FILTER)$(NIGHTLY),)
 OMITTED_f017594 := encryption removed_owner snapshots
 OMITTED_b3a11fbd := recovery removed_owner rolling_upgrade snapshots
-OMITTED_56afc109 := backups disaster_subjects drivers production rolling_upgrade snapshots
+OMITTED_56afc109 := backups disaster_subjects driver_suites drivers production rolling_upgrade snapshots
 endif
 released = $(abspath $(BUILD))/released-$(1)
 COMPAT_TESTS := $(sort $(wildcard tests/compat/test_*$(FILTER:test_%=%)*))
