@@ -110,6 +110,8 @@ class _Dispatcher:
 
     def wait(self, call: _native.Call) -> None:
         """Checks the call now and then, because a signal handler's exception or a fork may end the reader."""
+        if self._reader() is sys.modules["greenlet"].getcurrent():  # A signal handler has interrupted it.
+            return _native.call_wait(call)
         ended = self._green.semaphore(0)
         try:
             self._waiting.setdefault(call, []).append(ended)
