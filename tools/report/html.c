@@ -3,8 +3,10 @@
 
 #include <stdbool.h>
 #include <string.h>
+#include <time.h>
 
 #include "client/view/form.h"
+#include "tools/transfer/timestamp.h"
 
 static const char style[] =
 	"@page{size:A4;margin:20mm 18mm;"
@@ -89,18 +91,18 @@ void html_code(FILE *out, const char *text)
 	fputs("</bdi></code>", out);
 }
 
-void html_time(FILE *out, const json_t *time)
+void html_time(FILE *out, const json_t *when)
 {
 	static const char months[][4] = { "Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov",
 		"Dec" };
-	const char *text = json_is_string(time) ? json_string_value(time) : "";
-	unsigned year, month, day;
-	char clock[9];
+	int64_t ms;
+	struct tm at;
 
-	if (sscanf(text, "%u-%u-%uT%8[0-9:]", &year, &month, &day, clock) == 4 && month >= 1 && month <= 12)
-		fprintf(out, "<time><span>%u %s %u</span> <span>%s</span></time>", day, months[month - 1], year, clock);
-	else
-		html_text(out, text);
+	if (!json_is_string(when) || !timestamp_parse(json_string_value(when), &ms) ||
+		gmtime_r(&(time_t){ ms / 1000 }, &at) == NULL)
+		return;
+	fprintf(out, "<time><span>%d %s %d</span> <span>%02d:%02d:%02d</span></time>", at.tm_mday, months[at.tm_mon],
+		at.tm_year + 1900, at.tm_hour, at.tm_min, at.tm_sec);
 }
 
 void html_cell_number(FILE *out, const json_t *row, const struct html_column *column)

@@ -26,8 +26,8 @@ html_cell_fn html_cell_lines;	 /* An array of texts. */
 /* Escapes markup, and shows a character that is invisible or reorders text as its code point. */
 void html_text(FILE *out, const char *text);
 void html_element(FILE *out, const char *tag, const char *text);
-void html_code(FILE *out, const char *text); /* Keeps the text's spaces, and its direction to itself. */
-void html_time(FILE *out, const json_t *time);
+void html_code(FILE *out, const char *text);   /* Keeps the text's spaces, and its direction to itself. */
+void html_time(FILE *out, const json_t *when); /* Writes nothing for null. */
 /* Writes a paragraph with `empty` instead if there are no rows. */
 void html_table(FILE *out, const json_t *rows, const struct html_column *columns, const char *empty);
 

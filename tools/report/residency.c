@@ -91,7 +91,7 @@ static void count_requests(struct sources *sources)
 /* Null unless the policy is a home with an access log, or its log has such requests. */
 static json_t *request_count(const struct sources *sources, const char *name, uint8_t action)
 {
-	if (sources->requests == NULL)
+	if (sources->requests == NULL || sources->auditing->map == NULL)
 		return NULL;
 	const struct policy *policy = map_policy_by_name(sources->auditing->map, name);
 	const size_t count = json_object_size(requests_of(sources->requests, action, name));

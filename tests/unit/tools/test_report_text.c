@@ -11,6 +11,7 @@
 /* tools/ has no archive to link. NOLINTBEGIN(bugprone-suspicious-include) */
 #include "tools/report/country.c"
 #include "tools/report/html.c"
+#include "tools/transfer/timestamp.c"
 /* NOLINTEND(bugprone-suspicious-include) */
 
 static void test_text_stays_text(void **state)
@@ -36,6 +37,21 @@ static void test_text_stays_text(void **state)
 	}
 }
 
+static void test_a_time_is_shown_in_utc(void **state)
+{
+	json_t *when = json_string("2027-12-05T08:03:09.999999Z");
+	char *html;
+	size_t size;
+	FILE *out = open_memstream(&html, &size);
+
+	(void)state;
+	html_time(out, when);
+	assert_int_equal(fclose(out), 0);
+	assert_string_equal(html, "<time><span>5 Dec 2027</span> <span>08:03:09</span></time>");
+	free(html);
+	json_decref(when);
+}
+
 static void test_a_country_is_named_only_if_it_is_clear(void **state)
 {
 	(void)state;
@@ -53,6 +69,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_text_stays_text),
+		cmocka_unit_test(test_a_time_is_shown_in_utc),
 		cmocka_unit_test(test_a_country_is_named_only_if_it_is_clear),
 	};
 
