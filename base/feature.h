@@ -93,6 +93,8 @@ enum feature {
 	FEATURE_FLOW_CONTROL = 5,	/* two nodes that both support it exchange fragments and marks, at any level */
 	FEATURE_FINALIZATION_STEPS = 5, /* the map tracks the steps that convert what earlier levels left behind */
 	FEATURE_UNFILLED = 5,		/* a policy does not serve until `cluster restore` has filled it */
+	FEATURE_ERASE_RIGHT = 5,	/* the access table can require a right to erase */
+	FEATURE_ERASE_FOUND = 5,	/* a receipt says whether the name was found */
 	/* The next one: what is new with it, and FEATURE_NEWEST moves. */
 	FEATURE_NEWEST = FEATURE_COPY_CHECK,
 };

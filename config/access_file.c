@@ -17,6 +17,7 @@ static bool read_flags(
 	struct yaml_node storage[2];
 	const struct yaml_node *list = schema_as_list(node, storage);
 	const char *what = names == access_right_names ? "a list of rights" : "a role";
+	const size_t count = names == access_right_names ? ACCESS_RIGHT_COUNT : ACCESS_ROLE_COUNT;
 	bool ok = true;
 	size_t bit;
 
@@ -26,10 +27,10 @@ static bool read_flags(
 	if (list->kind != YAML_LIST || list->count == 0)
 		return schema_mistake(reader, node, what,
 			names == access_right_names
-				? "write [read, write, home] or some of them; to grant nothing, omit the prefix"
+				? "write [read, write, home, erase] or some of them; to grant nothing, omit the prefix"
 				: "write admin or auditor; for no role, omit the line");
 	for (const struct yaml_node *item = list->first; item != NULL; item = item->next) {
-		if (schema_word(reader, item, names, ACCESS_FLAG_COUNT, &bit))
+		if (schema_word(reader, item, names, count, &bit))
 			*flags |= (uint8_t)(1U << bit);
 		else
 			ok = false;
@@ -192,7 +193,8 @@ static bool read_principals(struct schema_reader *reader, const struct yaml_node
 
 static bool read_section(struct schema_reader *reader, const struct yaml_node *entry, struct access_file *file)
 {
-	static const char *const known[] = { "enabled", "principals", "default_rate", "default_burst" };
+	static const char *const known[] = { "enabled", "require_erase", "principals", "default_rate",
+		"default_burst" };
 
 	if (schema_is(entry->key, "principals"))
 		return read_principals(reader, entry, &file->draft);
@@ -200,6 +202,10 @@ static bool read_section(struct schema_reader *reader, const struct yaml_node *e
 		return read_limit(reader, entry, &file->draft.settings.rate);
 	if (schema_is(entry->key, "default_burst"))
 		return read_limit(reader, entry, &file->draft.settings.burst);
+	if (schema_is(entry->key, "require_erase")) {
+		file->sets_require_erase = true;
+		return schema_boolean(reader, entry, &file->draft.settings.require_erase);
+	}
 	if (!schema_is(entry->key, "enabled"))
 		return schema_is_extension(entry->key) ||
 		       schema_unknown(reader, entry->key, "in an access file", known, COUNT(known));
@@ -272,7 +278,7 @@ static void write_flags(FILE *out, const char *const names[], uint8_t flags)
 {
 	const char *separator = "[";
 
-	for (unsigned bit = 0; bit < ACCESS_FLAG_COUNT; bit++) {
+	for (unsigned bit = 0; names[bit] != NULL; bit++) {
 		if ((flags & (1U << bit)) != 0) {
 			fprintf(out, "%s%s", separator, names[bit]);
 			separator = ", ";
@@ -311,6 +317,8 @@ static void write_limit(FILE *out, const char *key, uint32_t limit)
 void access_file_write(FILE *out, const struct access_draft *draft)
 {
 	fprintf(out, "enabled: %s\n", draft->settings.enabled ? "true" : "false");
+	if (draft->settings.require_erase)
+		fputs("require_erase: true\n", out);
 	write_limit(out, "default_rate", draft->settings.rate);
 	write_limit(out, "default_burst", draft->settings.burst);
 	fputs(draft->count == 0 ? "principals: {}\n" : "principals:\n", out);

@@ -16,7 +16,7 @@
 
 struct access_file {
 	struct access_draft draft;
-	bool sets_enabled; /* Otherwise the cluster keeps its setting. */
+	bool sets_enabled, sets_require_erase; /* Otherwise the cluster keeps its setting. */
 };
 
 /* False: `errors` says why, and there is nothing to free. After success it may hold warnings, and the caller frees the

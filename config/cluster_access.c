@@ -36,6 +36,7 @@ bool cluster_access_read(struct schema_reader *reader, const struct yaml_node *n
 	/* Unlike an access file, the section describes the whole state. */
 	if (!file->access.sets_enabled)
 		file->access.sets_enabled = file->access.draft.settings.enabled = true;
+	file->access.sets_require_erase = true;
 	for (const struct yaml_node *section = node->first; section != NULL; section = section->next) {
 		if (!schema_is(section->key, "principals"))
 			continue;

@@ -56,6 +56,7 @@ bindings:
 # Whatever is not granted here is denied. Each admin: and client: principal gets a certificate.
 access:
   enabled: true
+  require_erase: true # No restore undoes an erasure, so `write` alone must not allow one.
   principals:
     admin:operator: { role: admin } # The certificate that `cluster up` uses.
     admin:auditor: { role: auditor }
@@ -63,7 +64,10 @@ access:
     client:app: # The application, with one certificate for each region. Residency rules still apply.
       grants:
         "": [read, write]
-        "cust/": [read, write, home]
+        "cust/": [read, write, home, erase] # It may erase a customer, but nothing else.
+    client:dpo: # The data protection officer, who may also erase keys and prefixes.
+      grants:
+        "": [read, write, home, erase]
 
 # The secrets of HTTP tokens and Redis users. `cluster prepare` creates missing files in secrets/.
 credentials:

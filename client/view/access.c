@@ -5,11 +5,11 @@
 #include "client/view/json.h"
 #include "policy/access/evaluate.h"
 
-json_t *access_view_flags(const char *const names[ACCESS_FLAG_COUNT], uint8_t flags)
+json_t *access_view_flags(const char *const names[], uint8_t flags)
 {
 	json_t *array = json_array();
 
-	for (unsigned bit = 0; bit < ACCESS_FLAG_COUNT; bit++) {
+	for (unsigned bit = 0; names[bit] != NULL; bit++) {
 		if ((flags & (1U << bit)) != 0)
 			json_array_append_new(array, json_string(names[bit]));
 	}
@@ -111,5 +111,23 @@ void access_view_advise(const struct cluster_map *map, json_t *items)
 							       "grant`, then run `domctl access enable`"
 							     : "after `domctl cluster upgrade finalize`, use `domctl "
 							       "access grant` and `domctl access enable`"));
+	json_array_append_new(items, item);
+}
+
+void access_view_advise_erase_right(const struct cluster_map *map, json_t *items)
+{
+	if (!map->access.settings.enabled || map->access.settings.require_erase || map->backup.target_count == 0 ||
+		!map_feature(map, FEATURE_ERASE_RIGHT))
+		return;
+	json_t *item = json_object();
+
+	set(item, "urgency", json_string("soon"));
+	set(item, "what", json_string("every client that may write may also erase"));
+	set(item, "why",
+		json_string("no restore brings back erased keys, so one application bug can defeat all backups"));
+	set(item, "do",
+		json_string(
+			"grant `erase` to the clients that need it, then set `require_erase: true` in the access file "
+			"or in the topology file's access section, and apply it"));
 	json_array_append_new(items, item);
 }

@@ -64,6 +64,7 @@ json_t *refusal_survey_end(struct refusal_survey *survey, const char *except)
 			json_array_append_new(refusals, refusal_item(&survey->refusals[i]));
 	}
 	set(item, "state", json_string(table->settings.enabled ? "on" : "off"));
+	set(item, "require_erase", json_boolean(table->settings.require_erase));
 	set(item, "principals", json_integer(table->principal_count));
 	set(item, "grants", json_integer(table->grant_count));
 	set(item, "changed_epoch", json_integer((json_int_t)table->changed_epoch));

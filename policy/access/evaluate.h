@@ -26,6 +26,12 @@ bool access_any_under(const struct access_caller *caller, uint8_t rights, struct
 /* Encodes the grants below `prefix` that allow reading, in ascending order, for policy/access/key_filter.h. */
 void access_encode_readable(const struct access_caller *caller, struct bytes prefix, struct packer *packer);
 
+/* What an erasure needs besides the rights to delete the name: ACCESS_ERASE or nothing. */
+static inline uint8_t access_erasure_right(const struct access_table *table)
+{
+	return table->settings.require_erase ? ACCESS_ERASE : 0;
+}
+
 /* True if access control is off, or the principal has all these rights on the key. */
 bool access_allows(const struct access_table *table, struct bytes principal, uint8_t rights, struct bytes key);
 

@@ -43,10 +43,21 @@ void access_refusals_forget(struct access_refusals *refusals, const struct acces
 	refusals->count = kept;
 }
 
+/* The released encoding uses the bit of ACCESS_ERASE for a missing role, so the two bits change places. */
+static uint8_t swap_role_and_erase(uint8_t missing)
+{
+	const uint8_t both = ACCESS_NEEDS_ROLE | ACCESS_ERASE, present = missing & both;
+
+	return present == 0 || present == both ? missing : missing ^ both;
+}
+
 static void refusal_codec(struct codec codec, struct access_refusal *refusal)
 {
+	uint8_t missing = codec.in ? 0 : swap_role_and_erase(refusal->missing);
+
 	CODEC_TEXT(codec, refusal->principal);
-	codec_u8(codec, &refusal->missing);
+	codec_u8(codec, &missing);
+	CODEC_SET(codec, refusal->missing, swap_role_and_erase(missing));
 	codec_u64(codec, &refusal->count);
 	codec_u64(codec, &refusal->last_us);
 }

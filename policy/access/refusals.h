@@ -7,7 +7,7 @@
 
 enum {
 	ACCESS_REFUSALS_MAX = 64,
-	ACCESS_NEEDS_ROLE = 8, /* Beside the bits of enum access_right: an admin command was refused. */
+	ACCESS_NEEDS_ROLE = 0x80, /* Beside the bits of enum access_right: an admin command was refused. */
 };
 
 struct access_refusal {

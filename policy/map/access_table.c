@@ -104,7 +104,7 @@ static void check_records(struct record_check *check, struct bytes encoded)
 
 static void settings_codec(struct codec codec, struct access_settings *settings)
 {
-	codec_bool(codec, &settings->enabled);
+	CODEC_FLAGS(codec, &settings->enabled, &settings->require_erase);
 	codec_u32(codec, &settings->rate);
 	codec_u32(codec, &settings->burst);
 }
@@ -112,7 +112,7 @@ static void settings_codec(struct codec codec, struct access_settings *settings)
 static void digest_of(
 	const struct access_settings *settings, const struct bytes parts[], unsigned count, uint8_t digest[SHA256_SIZE])
 {
-	bool empty = !settings->enabled && settings->rate == 0 && settings->burst == 0;
+	bool empty = !settings->enabled && !settings->require_erase && settings->rate == 0 && settings->burst == 0;
 	uint8_t head[16];
 	struct packer packer;
 	struct sha256 sha256;
@@ -332,6 +332,30 @@ void access_table_decode(struct unpacker *unpacker, struct access_table *table)
 	unpacker->bad |= check.flaw != NULL || memcmp(digest, table->digest, sizeof(digest)) != 0;
 	if (!unpacker->bad)
 		store_records(table, records);
+}
+
+bool access_needs_level_5(const struct access_settings *settings, struct bytes records)
+{
+	struct access_principal principal;
+	struct unpacker principals, grants;
+	struct access_grant grant;
+	bool needs = settings->require_erase;
+
+	for (unpack_init(&principals, records); !needs && access_principal_next(&principals, &principal);)
+		for (unpack_init(&grants, principal.grants); access_grant_next(&grants, &grant);)
+			needs |= grant.rights > ACCESS_RIGHTS_LEVEL_4;
+	return needs;
+}
+
+void access_table_hide_level_5(struct access_table *table)
+{
+	if (!access_needs_level_5(&table->settings, access_table_records(table)))
+		return;
+	table->settings.require_erase = false;
+	table->withheld = true;
+	table->changed_by[0] = '\0';
+	table->size = 0;
+	index_records(table);
 }
 
 /* --- changes ------------------------------------------------------------------------------------------------- */

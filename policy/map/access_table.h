@@ -38,6 +38,7 @@ struct access_principal {
 struct access_settings {
 	bool enabled;	      /* Whatever is not granted is denied. */
 	uint32_t rate, burst; /* For principals without their own. 0: unlimited. */
+	bool require_erase;   /* An erasure needs ACCESS_ERASE besides the rights to delete. FEATURE_ERASE_RIGHT. */
 };
 
 struct access_table {
@@ -88,6 +89,12 @@ void access_table_encode_head(const struct access_table *table, bool withhold, s
 void access_table_encode_redacted(const struct access_table *table, struct packer *packer);
 /* Marks the unpacker bad unless the records are canonical and match the digest. */
 void access_table_decode(struct unpacker *unpacker, struct access_table *table);
+
+#define ACCESS_NEEDS_LEVEL_5 "require_erase, and rights other than read, write and home, need feature level 5"
+/* Whether the settings or the encoded records use a rule or right that feature level 4 cannot decode. */
+bool access_needs_level_5(const struct access_settings *settings, struct bytes records);
+/* For a client below level 5: withholds such a table, so that the client can neither misread nor rewrite it. */
+void access_table_hide_level_5(struct access_table *table);
 
 /* NULL if the table has no such principal. */
 const struct access_entry *access_table_find(const struct access_table *table, struct bytes name);

@@ -7,8 +7,8 @@
 
 enum { LABEL_SIZE_MAX = 63 };
 
-const char *const access_right_names[ACCESS_FLAG_COUNT] = { "read", "write", "home" };
-const char *const access_role_names[ACCESS_FLAG_COUNT] = { "admin", "operator", "auditor" };
+const char *const access_right_names[ACCESS_RIGHT_COUNT + 1] = { "read", "write", "home", "erase" };
+const char *const access_role_names[ACCESS_ROLE_COUNT + 1] = { "admin", "operator", "auditor" };
 
 static const char *const kind_prefixes[] = {
 	[PRINCIPAL_CLIENT] = "client:",
@@ -131,16 +131,16 @@ const char *principal_flaw(struct bytes name, uint8_t roles, bool has_grants)
 	return NULL;
 }
 
-uint8_t access_flag_of(const char *const names[ACCESS_FLAG_COUNT], struct bytes word)
+uint8_t access_flag_of(const char *const names[], struct bytes word)
 {
-	for (unsigned bit = 0; bit < ACCESS_FLAG_COUNT; bit++) {
+	for (unsigned bit = 0; names[bit] != NULL; bit++) {
 		if (bytes_equal(word, bytes_text(names[bit])))
 			return (uint8_t)(1U << bit);
 	}
 	return 0;
 }
 
-uint8_t access_flags_parse(const char *const names[ACCESS_FLAG_COUNT], const char *list)
+uint8_t access_flags_parse(const char *const names[], const char *list)
 {
 	for (uint8_t flags = 0;; list++) {
 		size_t size = 0;
@@ -159,11 +159,11 @@ uint8_t access_flags_parse(const char *const names[ACCESS_FLAG_COUNT], const cha
 	}
 }
 
-void access_flags_describe(const char *const names[ACCESS_FLAG_COUNT], uint8_t flags, struct text *text)
+void access_flags_describe(const char *const names[], uint8_t flags, struct text *text)
 {
 	const char *separator = "";
 
-	for (unsigned bit = 0; bit < ACCESS_FLAG_COUNT; bit++) {
+	for (unsigned bit = 0; names[bit] != NULL; bit++) {
 		if ((flags & (1U << bit)) == 0)
 			continue;
 		text_add(text, separator);

@@ -23,11 +23,19 @@ enum principal_kind {
 	PRINCIPAL_NODE
 };
 
-enum access_right { ACCESS_READ = 1, ACCESS_WRITE = 2, ACCESS_HOME = 4, ACCESS_RIGHTS_ALL = 7 };
+enum access_right {
+	ACCESS_READ = 1,
+	ACCESS_WRITE = 2,
+	ACCESS_HOME = 4,
+	ACCESS_ERASE = 8,
+	ACCESS_RIGHTS_LEVEL_4 = 7, /* All that exist below feature level 5. */
+	ACCESS_RIGHTS_ALL = 15,
+};
 enum access_role { ACCESS_ROLE_ADMIN = 1, ACCESS_ROLE_OPERATOR = 2, ACCESS_ROLE_AUDITOR = 4, ACCESS_ROLES_ALL = 7 };
-enum { ACCESS_FLAG_COUNT = 3 };
-extern const char *const access_right_names[ACCESS_FLAG_COUNT]; /* By bit position. */
-extern const char *const access_role_names[ACCESS_FLAG_COUNT];
+enum { ACCESS_RIGHT_COUNT = 4, ACCESS_ROLE_COUNT = 3 };
+/* Names by bit position. Both lists end with NULL. */
+extern const char *const access_right_names[ACCESS_RIGHT_COUNT + 1];
+extern const char *const access_role_names[ACCESS_ROLE_COUNT + 1];
 
 /* If the name is malformed, *why says how to write it. `why` may be NULL. */
 enum principal_kind principal_kind_of(struct bytes name, const char **why);
@@ -42,9 +50,9 @@ bool principal_parse(const char *text, enum principal_kind kind, char name[PRINC
 const char *principal_flaw(struct bytes name, uint8_t roles, bool has_grants);
 
 /* The bit of the right or role called `word`; 0 if there is none. */
-uint8_t access_flag_of(const char *const names[ACCESS_FLAG_COUNT], struct bytes word);
+uint8_t access_flag_of(const char *const names[], struct bytes word);
 /* The bits of words separated by commas; 0 if one is unknown. */
-uint8_t access_flags_parse(const char *const names[ACCESS_FLAG_COUNT], const char *list);
-void access_flags_describe(const char *const names[ACCESS_FLAG_COUNT], uint8_t flags, struct text *text); /* "a,b" */
+uint8_t access_flags_parse(const char *const names[], const char *list);
+void access_flags_describe(const char *const names[], uint8_t flags, struct text *text); /* "a,b" */
 
 #endif

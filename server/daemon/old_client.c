@@ -195,6 +195,8 @@ static enum status send_reencoded(
 		hide_subjects(map);
 	if (level < FEATURE_EXTERNAL_PKI)
 		drop_large_signatures(map);
+	if (level < FEATURE_ERASE_RIGHT)
+		access_table_hide_level_5(&map->access);
 	cap_levels(map, level);
 	pack_init(&packer, NULL, 0);
 	cluster_map_encode(map, &packer);

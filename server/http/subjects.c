@@ -212,13 +212,14 @@ static bool read_name(
 	const struct bytes path = bytes_of((const char *)request->path.data + begin, request->path.size - begin);
 	const bool decoded = http_decode(path, false, asked->name, sizeof(asked->name), &asked->name_size);
 	const struct bytes name = bytes_of(asked->name, asked->name_size);
+	const uint8_t erase = asked->action == ACTION_ERASE ? access_erasure_right(front_table(&http->access)) : 0;
 	const char *why = "it is a key of a subject, not the subject's name";
 
 	if (!decoded || name.size == 0)
 		why = kv_key_error(path, name.size);
 	else if (asked->action == ACTION_SHOW)
 		return auth_allows_describing(http, visit, name);
-	else if (!auth_allows_key(http, visit, ACCESS_HOME, name))
+	else if (!auth_allows_key(http, visit, ACCESS_HOME | erase, name))
 		return false;
 	else if (client_embed_subject(http->client, name, NULL) != CLIENT_SUBJECT_KEY)
 		return true; /* Otherwise a DELETE that was meant for one key would erase them all. */

@@ -21,7 +21,8 @@ static const char *const commands_by_rule[] = {
 		" append decr decrby expire expireat getdel getex getset incr incrby incrbyfloat msetnx persist "
 		"pexpire pexpireat rename renamenx setbit setnx setrange ",
 	[RULE_COPY] = " copy ",
-	[RULE_HOME] = " dom.erase dom.move dom.sethome ",
+	[RULE_HOME] = " dom.move dom.sethome ",
+	[RULE_ERASE] = " dom.erase ",
 	[RULE_DESCRIBE] = " dom.explain dom.home dom.policy dom.where ",
 	[RULE_LIST] = " dbsize keys randomkey scan ",
 	[RULE_FLUSH] = " flushdb ",
@@ -85,6 +86,8 @@ static uint8_t rights_for_key(const struct request *request, enum command_rule r
 		return ACCESS_READ;
 	if (rule == RULE_HOME)
 		return ACCESS_HOME;
+	if (rule == RULE_ERASE)
+		return ACCESS_HOME | access_erasure_right(front_table(&request->redis->access));
 	if ((rule == RULE_OVERWRITE && request->blind) || (rule == RULE_DELETE && !queued))
 		return ACCESS_WRITE;
 	return ACCESS_READ | ACCESS_WRITE;
@@ -97,7 +100,7 @@ static bool check_keys(const struct check *check, enum command_rule rule)
 
 	for (uint32_t i = 0; i < count; i++) {
 		const struct bytes key = request->arguments[command_key_position(request->command, i)];
-		const uint8_t held = rule == RULE_HOME || rule == RULE_DESCRIBE
+		const uint8_t held = rule == RULE_HOME || rule == RULE_ERASE || rule == RULE_DESCRIBE
 					     ? front_subject_rights(&check->caller, key)
 					     : access_rights(&check->caller, key);
 		const uint8_t missing = rights_for_key(request, rule, i) & (uint8_t)~held;

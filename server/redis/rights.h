@@ -14,6 +14,7 @@ enum command_rule {
 	RULE_UPDATE,	 /* Read and write. */
 	RULE_COPY,	 /* Read on the source; read and write on the destination. */
 	RULE_HOME,	 /* Home. */
+	RULE_ERASE,	 /* Home; also erase if the access table requires it. */
 	RULE_DESCRIBE,	 /* Any right. */
 	RULE_LIST,	 /* Read on some key of the database; the others are left out. */
 	RULE_FLUSH,	 /* Read and write on the whole database, */

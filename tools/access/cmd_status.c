@@ -123,6 +123,8 @@ static void print_status(const struct access_table *table, const json_t *item)
 		table->grant_count == 1 ? "" : "s");
 	if (table->changed_epoch == 0)
 		return;
+	if (table->settings.require_erase)
+		puts("erasing needs the erase right");
 	printf("last changed by %s at epoch %llu\n", table->changed_by, (unsigned long long)table->changed_epoch);
 	print_refusals(
 		stdout, item, table->settings.enabled ? "recently refused" : "recently served, but would be refused");

@@ -183,11 +183,16 @@ static int propose(struct session *session, const struct access_draft *draft, st
 	change.access = access_change_to(table, draft->settings, buffer_bytes(records));
 	outcome->changed = change.access.removed > 0 || change.access.records.size > 0 ||
 			   draft->settings.enabled != table->settings.enabled ||
+			   draft->settings.require_erase != table->settings.require_erase ||
 			   draft->settings.rate != table->settings.rate ||
 			   draft->settings.burst != table->settings.burst;
 	if (records->size > ACCESS_TABLE_SIZE_MAX)
 		code = fail(session->invocation, "DOM-G004", attempt->failure, "use fewer or shorter prefixes",
 			"the access table would have %zu bytes; the limit is 2 MiB", (size_t)records->size);
+	else if (!map_feature(session->map, FEATURE_ERASE_RIGHT) &&
+		 access_needs_level_5(&draft->settings, change.access.records))
+		code = fail(session->invocation, error_code_of(DOM_CONFLICT, true), attempt->failure,
+			"upgrade all nodes, then run `domctl cluster upgrade finalize`", ACCESS_NEEDS_LEVEL_5);
 	else
 		code = send_change(session, &change, attempt, outcome);
 	buffer_unref(records);

@@ -74,6 +74,10 @@ static void replace_settings(json_t *changes, struct access_settings *now, const
 		wanted.enabled = now->enabled;
 	add_change(changes, NULL, "enabled", json_string(now->enabled ? "true" : "false"),
 		json_string(wanted.enabled ? "true" : "false"));
+	if (!file->sets_require_erase)
+		wanted.require_erase = now->require_erase;
+	add_change(changes, NULL, "require_erase", now->require_erase ? json_string("true") : json_null(),
+		wanted.require_erase ? json_string("true") : json_null());
 	add_change(changes, NULL, "default_rate", limit_value(now->rate), limit_value(wanted.rate));
 	add_change(changes, NULL, "default_burst", limit_value(now->burst), limit_value(wanted.burst));
 	*now = wanted;

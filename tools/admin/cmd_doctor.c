@@ -105,6 +105,7 @@ int run_doctor(const struct invocation *invocation)
 	access_view_advise(session.map, items);
 	if (production)
 		items = with_production_findings(&session, &statuses, items);
+	access_view_advise_erase_right(session.map, items);
 	remove_circular_advice(invocation, items);
 	const size_t obstacles = production ? production_obstacles(items) : 0;
 

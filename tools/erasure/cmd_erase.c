@@ -1,9 +1,11 @@
 /* domctl key erase: a thin caller of dom_erase(). */
 #include <stdio.h>
 #include <stdlib.h>
+#include <strings.h>
 
 #include "tools/cli/errors.h"
 #include "tools/cli/form.h"
+#include "tools/cli/output.h"
 #include "tools/cli/session.h"
 #include "tools/erasure/report.h"
 
@@ -27,6 +29,28 @@ static int count_keys(struct session *session, dom_bytes key, bool prefix, const
 	return code;
 }
 
+/* Scripts are never asked, and neither is anybody in a cluster without `require_erase`. */
+static int confirm_prefix(struct session *session, dom_bytes prefix)
+{
+	const struct invocation *invocation = session->invocation;
+	char answer[16];
+
+	if (invocation->yes || !on_terminal(stdin) || !on_terminal(stderr))
+		return EXIT_OK;
+	const int code = session_refresh(session);
+
+	if (code != EXIT_OK || !session->map->access.settings.require_erase)
+		return code;
+	char *shown = form_encode(FORM_TERMINAL, bytes_of(prefix.data, prefix.size));
+
+	fprintf(stderr, "Erase every key that starts with \"%s\"? No restore can bring them back. [y/N] ", shown);
+	free(shown);
+	if (fgets(answer, sizeof(answer), stdin) != NULL &&
+		(strcasecmp(answer, "y\n") == 0 || strcasecmp(answer, "yes\n") == 0))
+		return EXIT_OK;
+	return fail(invocation, "DOM-A001", "nothing was erased", "answer y, or pass --yes", "it was not confirmed");
+}
+
 static int erase(const struct invocation *invocation, dom_bytes key, bool prefix)
 {
 	dom_options options = DOM_OPTIONS;
@@ -35,6 +59,8 @@ static int erase(const struct invocation *invocation, dom_bytes key, bool prefix
 
 	options.timeout_ms = erase_timeout_ms(invocation);
 	options.policy = flag_text(invocation, "must-be");
+	if (code == EXIT_OK && prefix && !invocation->dry_run)
+		code = confirm_prefix(&session, key);
 	if (code == EXIT_OK && invocation->dry_run) {
 		code = count_keys(&session, key, prefix, &options);
 	} else if (code == EXIT_OK) {

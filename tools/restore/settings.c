@@ -173,6 +173,9 @@ static unsigned compare_access(const struct restore_plan *plan, FILE *out)
 	if (here.settings.enabled != backup.settings.enabled)
 		note_difference(out, &count, "access control",
 			here.settings.enabled ? "is off in the backup" : "is on in the backup");
+	if (here.settings.require_erase != backup.settings.require_erase)
+		note_difference(out, &count, "require_erase",
+			here.settings.require_erase ? "is off in the backup" : "is on in the backup");
 	if (here.settings.rate != backup.settings.rate || here.settings.burst != backup.settings.burst)
 		note_difference(out, &count, "the default rate limit", "is another in the backup");
 	for (const struct draft_principal *at = here.principals; at < here.principals + here.count; at++)

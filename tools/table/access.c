@@ -1,7 +1,7 @@
 /* The `access` commands for rights and roles. */
 #include "tools/table/table.h"
 
-FLAG(rights, "rights", 0, FLAG_TEXT, "LIST", "read, write or home, separated by commas");
+FLAG(rights, "rights", 0, FLAG_TEXT, "LIST", "read, write, home or erase, separated by commas");
 FLAG(access_plan, "plan", 0, FLAG_TEXT, "ID", "apply only if the changes are still those of this plan");
 
 static const struct command access_commands[] = {
@@ -13,7 +13,8 @@ static const struct command access_commands[] = {
 		.summary = "give a principal rights on the keys with a prefix",
 		.detail = "A principal is client:NAME@REGION (a certificate from that region's CA), client:NAME\n"
 			  "or just NAME (from any region), redis:USER or token:NAME. The prefix \"\" covers every\n"
-			  "key. Rights add up. `home` allows setting, moving and erasing subjects.",
+			  "key. Rights add up. `home` allows setting, moving and erasing subjects. With\n"
+			  "`require_erase: true` in the access file, every erasure needs `erase` too.",
 		.example = "domctl access grant client:shop@eu-west-1 orders/ --rights read,write",
 		.flags = FLAGS(&flag_rights, &flag_key_format),
 		.kind = "ChangeResult",

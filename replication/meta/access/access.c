@@ -7,6 +7,10 @@ static bool apply_access(
 	uint8_t digest[SHA256_SIZE];
 	const char *why;
 
+	if (!map_feature(map, FEATURE_ERASE_RIGHT) &&
+		access_needs_level_5(&change->access.settings, change->access.records))
+		return meta_refuse(result, STATUS_INVALID, 0, TEXTS(ACCESS_NEEDS_LEVEL_5),
+			TEXTS("upgrade all nodes, then run `domctl cluster upgrade finalize`"));
 	const enum status status = access_change_check(&map->access, &change->access, &why);
 	if (status == STATUS_DENIED)
 		return meta_refuse(result, STATUS_INVALID, 0, TEXTS(why), TEXTS("assign it to another one first"));

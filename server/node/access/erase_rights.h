@@ -6,8 +6,10 @@
 #include "policy/access/evaluate.h"
 #include "policy/erasure/request.h"
 
-/* `name` is the erased key or prefix. It is empty on nodes that may not learn it. */
-bool erase_rights_admit(const struct access_caller *caller, struct bytes name);
+/* The right that the caller lacks for the request, or 0. `name` is the erased key or prefix. It is empty on nodes that
+ * may not learn it. */
+uint8_t erase_rights_missing(
+	const struct access_caller *caller, const struct erase_request *request, struct bytes name);
 /* Whether the caller has shown that it may write what the request would exclude from this policy's backups. */
 bool erase_rights_cover(const struct cluster_map *map, const struct access_caller *caller,
 	const struct erase_request *request, struct bytes name, uint64_t policy);

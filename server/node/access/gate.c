@@ -38,7 +38,7 @@ void node_access_record(struct node *node, const char *principal, uint8_t missin
 	unsigned counter = 0;
 
 	assert(missing != 0 && missing <= ACCESS_NEEDS_ROLE);
-	while ((missing & (1U << counter)) == 0)
+	while (counter < ACCESS_RIGHT_COUNT && (missing & (1U << counter)) == 0)
 		counter++;
 	access_state(node)->refused[enabled][counter]++;
 	access_refusals_add(&access_state(node)->refusals, principal, missing, node_time(node).wall_us);

@@ -17,7 +17,7 @@
 struct metrics;
 struct pending;
 
-enum { ACCESS_COUNTERS = ACCESS_FLAG_COUNT + 1 }; /* One for each right, then admin commands. */
+enum { ACCESS_COUNTERS = ACCESS_RIGHT_COUNT + 1 }; /* One for each right, then admin commands. */
 
 struct node_access {
 	struct dom_actor actor;	     /* Of the REQUEST that is being handled. */

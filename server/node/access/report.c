@@ -64,6 +64,6 @@ void node_access_metrics(const struct node *node, struct metrics *metrics)
 		metrics_family(metrics, families[enabled]);
 		for (unsigned i = 0; i < ACCESS_COUNTERS; i++)
 			metrics_add(metrics, (double)access_state(node)->refused[enabled][i], "missing",
-				i < ACCESS_FLAG_COUNT ? access_right_names[i] : "role", NULL);
+				i < ACCESS_RIGHT_COUNT ? access_right_names[i] : "role", NULL);
 	}
 }

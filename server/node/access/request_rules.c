@@ -98,8 +98,13 @@ static struct request_verdict judge_get(const struct judged_request *request)
 	return judge_part(request, &(struct txn_part){ .kind = TXN_EXPECT, .key = request->ask->key });
 }
 
+/* An erasure is refused before it deletes anything. The nodes check again before they record it. */
 static struct request_verdict judge_write(const struct judged_request *request)
 {
+	const uint8_t erase = request->ask->erases ? access_erasure_right(request->caller->table) : 0;
+
+	if (erase != 0 && needs(request, erase, request->ask->key, NULL).missing != 0)
+		return needs(request, ACCESS_WRITE | erase, request->ask->key, "this key");
 	return judge_part(
 		request, &(struct txn_part){ .kind = TXN_PUT, .key = request->ask->key, .value = request->ask->value });
 }
@@ -120,7 +125,8 @@ static struct request_verdict judge_transaction(const struct judged_request *req
 static struct request_verdict judge_range(const struct judged_request *request)
 {
 	if (request->ask->erases)
-		return needs(request, ACCESS_READ | ACCESS_WRITE, request->ask->key, "the whole prefix");
+		return needs(request, ACCESS_READ | ACCESS_WRITE | access_erasure_right(request->caller->table),
+			request->ask->key, "the whole prefix");
 	if (operation_has_trait(request->ask->operation, REQUEST_OF_FEED)) /* A hidden row would be a gap. */
 		return needs(request, ACCESS_READ, request->ask->key, "the feed's whole prefix");
 	return verdict(access_any_under(request->caller, ACCESS_READ, request->ask->key), ACCESS_READ,
@@ -163,7 +169,8 @@ struct request_verdict request_judge(
 	case RIGHTS_READ_SUBJECT:
 		return judge_subject(&request, ACCESS_READ);
 	case RIGHTS_HOME_OF_SUBJECT:
-		return judge_subject(&request, ACCESS_HOME);
+		return judge_subject(
+			&request, ACCESS_HOME | (ask->version == 0 ? access_erasure_right(caller->table) : 0));
 	case RIGHTS_UNSTATED:
 		break;
 	}

@@ -203,6 +203,34 @@ static void test_a_table_that_does_not_fit_grants_nothing(void **state)
 	free(table);
 }
 
+static void test_older_clients_never_see_the_erase_right(void **state)
+{
+	static const char *const files[] = { "principals: { a: { grants: { x: [read, write, home] } } }",
+		"principals: { a: { grants: { x: read, y: erase } } }",
+		"{ require_erase: true, principals: { a: { grants: { x: read } } } }" };
+
+	(void)state;
+	for (unsigned i = 0; i < 3; i++) {
+		struct access_table *table = table_new(), *copy = table_new();
+		uint8_t encoded[512];
+		struct unpacker unpacker;
+		struct packer packer;
+
+		assert_int_equal(store_file(table, files[i]), STATUS_OK);
+		assert_int_equal(table->settings.require_erase, i == 2);
+		access_table_hide_level_5(table);
+		pack_init(&packer, encoded, sizeof(encoded));
+		access_table_encode_redacted(table, &packer);
+		unpack_init(&unpacker, pack_result(&packer));
+		access_table_decode(&unpacker, copy);
+		assert_true(unpack_end(&unpacker));
+		assert_int_equal(copy->withheld, i > 0);
+		assert_false(access_needs_level_5(&copy->settings, access_table_records(copy)));
+		free(table);
+		free(copy);
+	}
+}
+
 static void test_an_exported_file_reads_back(void **state)
 {
 	struct access_draft draft = parsed(
@@ -284,6 +312,7 @@ int main(void)
 		cmocka_unit_test(test_a_change_needs_its_base_and_an_administrator),
 		cmocka_unit_test(test_decoding_verifies_the_digest),
 		cmocka_unit_test(test_a_table_that_does_not_fit_grants_nothing),
+		cmocka_unit_test(test_older_clients_never_see_the_erase_right),
 		cmocka_unit_test(test_an_exported_file_reads_back),
 		cmocka_unit_test(test_a_file_holds_a_full_table),
 		cmocka_unit_test(test_mistakes_in_a_file_are_named),

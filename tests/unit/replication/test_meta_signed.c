@@ -444,6 +444,20 @@ static struct change granting(const struct cluster_map *map, uint8_t eves_roles)
 			&map->access, (struct access_settings){ .enabled = true }, pack_result(&packer)) };
 }
 
+static void test_require_erase_needs_level_5(void **state)
+{
+	struct cluster_map *map = offline(ruled());
+	struct change change = granting(map, ACCESS_ROLE_AUDITOR);
+	(void)state;
+	change.access.settings.require_erase = true;
+	map->feature_level = FEATURE_ERASE_RIGHT - 1;
+	assert_int_equal(apply(map, &change).status, STATUS_INVALID);
+	map->feature_level = FEATURE_ERASE_RIGHT;
+	assert_int_equal(apply(map, &change).status, STATUS_OK);
+	assert_true(map->access.settings.require_erase);
+	free(map);
+}
+
 static void test_only_cluster_admins_sign(void **state)
 {
 	struct cluster_map *map = signed_map();
@@ -569,6 +583,7 @@ int main(void)
 		cmocka_unit_test(test_a_handover_by_an_expired_signer),
 		cmocka_unit_test(test_a_branch_is_noticed_unless_it_is_forced),
 		cmocka_unit_test(test_a_missed_rotation_of_the_admin_ca),
+		cmocka_unit_test(test_require_erase_needs_level_5),
 		cmocka_unit_test(test_only_cluster_admins_sign),
 		cmocka_unit_test(test_replicas_may_outlast_a_tightening),
 		cmocka_unit_test(test_ids_keep_their_meaning),

@@ -44,6 +44,8 @@ static const char rights_file[] = "enabled: true\n"
 				  "  mover: { grants: { cust/: home } }\n"
 				  "  owner: { grants: { app/: [read, write], cust/1/: home } }\n"
 				  "  foreign@us-east-1: { grants: { '': [read, write, home] } }\n"
+				  "  tidy: { grants: { '': [read, write, home], app/: erase } }\n"
+				  "  dpo: { grants: { '': [read, write, home, erase] } }\n"
 				  "  login: { grants: { cust/: read } }\n"
 				  "  narrow: { grants: { cust/1: [read, write] } }\n"
 				  "  redis:shop: { grants: { app/: [read, write] } }\n";
@@ -464,8 +466,10 @@ static void test_only_a_writer_of_the_key_excludes_it_from_backups(void **state)
 	const struct bytes own = bytes_text("app/1"), other = bytes_text("other"), none = bytes_of(NULL, 0);
 
 	(void)state;
-	assert_true(erase_rights_admit(&writer, own) && erase_rights_admit(&writer, none));
-	assert_false(erase_rights_admit(&writer, other) || erase_rights_admit(&reader, none));
+	assert_int_equal(
+		erase_rights_missing(&writer, &request, own) | erase_rights_missing(&writer, &request, none), 0);
+	assert_int_equal(erase_rights_missing(&writer, &request, other), ACCESS_WRITE);
+	assert_int_equal(erase_rights_missing(&reader, &request, none), ACCESS_WRITE);
 	request.name_hash = hash_keyed(own, map->hash_secret);
 	assert_true(erase_rights_cover(map, &writer, &request, own, one));
 	request.name_hash = hash_keyed(other, map->hash_secret);
@@ -477,6 +481,48 @@ static void test_only_a_writer_of_the_key_excludes_it_from_backups(void **state)
 	request.kind = ERASE_SUBJECT;
 	assert_true(erase_rights_cover(map, &mover, &request, none, one));
 	assert_false(erase_rights_cover(map, &owner, &request, none, one)); /* The hash may be of another subject. */
+}
+
+/* A client that may erase app/ must not get other names excluded by sending only their hashes. */
+static void test_require_erase_covers_every_way_to_a_record(void **state)
+{
+	static struct erase_request request;
+	const struct cluster_map *map = node_map(server->node);
+	struct access_table table = map->access;
+	const uint64_t one = map_policy_by_name(map, "one")->id;
+	const struct bytes own = bytes_text("app/1"), other = bytes_text("other"), none = bytes_of(NULL, 0);
+	const struct message_request erasures[] = { { .operation = OPERATION_DELETE, .key = other, .erases = true },
+		{ .operation = OPERATION_SCAN, .key = other, .erases = true },
+		{ .operation = OPERATION_SUBJECT_JOB, .key = bytes_text("cust/1") } };
+	const struct access_caller tidy = access_caller_of(&table, bytes_text("client:tidy")),
+				   dpo = access_caller_of(&table, bytes_text("client:dpo")),
+				   owner = access_caller_of(&table, bytes_text("client:owner"));
+
+	(void)state;
+	for (unsigned required = 0; required < 2; required++) {
+		const uint8_t missing = required ? ACCESS_ERASE : 0;
+
+		table.settings.require_erase = required;
+		for (size_t i = 0; i < COUNT(erasures); i++) {
+			struct message_request plain = erasures[i]; /* A delete, a scan and a move. */
+
+			assert_int_equal(request_judge(map, &tidy, &erasures[i]).missing, missing);
+			assert_int_equal(request_judge(map, &dpo, &erasures[i]).missing, 0);
+			plain.erases = false;
+			plain.version = one;
+			assert_int_equal(request_judge(map, &tidy, &plain).missing, 0);
+		}
+		request = (struct erase_request){ .kind = ERASE_KEY, .name_hash = hash_keyed(own, map->hash_secret) };
+		assert_true(erase_rights_cover(map, &tidy, &request, own, one));
+		assert_int_equal(erase_rights_missing(&tidy, &request, other), missing);
+		for (request.kind = ERASE_KEY; request.kind <= ERASE_SUBJECT; request.kind++) {
+			assert_int_equal(erase_rights_missing(&owner, &request, none), missing);
+			assert_int_equal(erase_rights_cover(map, &tidy, &request, none, one), !required);
+			assert_true(erase_rights_cover(map, &dpo, &request, none, one));
+		}
+		request.kind = ERASE_OLD_HOME;
+		assert_int_equal(erase_rights_missing(&owner, &request, none), 0);
+	}
 }
 
 /* --- admin verbs and changes --------------------------------------------------------------------------------- */
@@ -642,6 +688,7 @@ int main(void)
 		cmocka_unit_test(test_an_operation_without_a_rule_is_denied),
 		cmocka_unit_test(test_the_fast_read_path_needs_the_right),
 		cmocka_unit_test(test_only_a_writer_of_the_key_excludes_it_from_backups),
+		cmocka_unit_test(test_require_erase_covers_every_way_to_a_record),
 		cmocka_unit_test(test_verbs),
 		cmocka_unit_test(test_a_node_can_only_list_a_backup_target),
 		cmocka_unit_test(test_access_records_go_only_to_nodes_of_the_policy),

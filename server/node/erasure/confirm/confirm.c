@@ -96,7 +96,8 @@ static void narrow_for_gateway(const struct node *node, const struct peer_identi
 }
 
 /* A node has checked its own clients. Narrows the policies whose backups get an exclusion. */
-static bool has_rights(struct node *node, const struct peer_identity *who, struct erase_poll *poll)
+static bool has_rights(
+	struct node *node, const struct peer_identity *who, struct erase_poll *poll, char *why, size_t size)
 {
 	const struct cluster_map *map = node_map_in_force(node);
 	const struct bytes name = poll->named || !poll->query.evidence ? poll->query.known : bytes_of(NULL, 0);
@@ -107,8 +108,16 @@ static bool has_rights(struct node *node, const struct peer_identity *who, struc
 		return true;
 	node_access_principal(node, who, principal);
 	const struct access_caller caller = access_caller_of(&map->access, bytes_text(principal));
-	if (!erase_rights_admit(&caller, name)) {
-		node_access_record(node, principal, ACCESS_WRITE);
+	const uint8_t missing = erase_rights_missing(&caller, &poll->request, name);
+
+	if (missing != 0) {
+		struct text text;
+
+		text_init(&text, why, size);
+		text_add(&text, "this certificate has no ");
+		access_flags_describe(access_right_names, missing, &text);
+		text_add(&text, " right on the erased keys");
+		node_access_record(node, principal, missing);
 		return false;
 	}
 	for (uint32_t i = 0; i < poll->request.policy_count; i++) {
@@ -473,8 +482,8 @@ static void serve(struct node *node, const struct verb_call *call, struct erase_
 	} else if (!is_allowed(node, call->who, poll, why, sizeof(why))) {
 		verb_reply(node, call, STATUS_RESIDENCY_REFUSED, why);
 		return;
-	} else if (!has_rights(node, call->who, poll)) {
-		verb_reply(node, call, STATUS_ACCESS_DENIED, "this certificate has no write right on the erased keys");
+	} else if (!has_rights(node, call->who, poll, why, sizeof(why))) {
+		verb_reply(node, call, STATUS_ACCESS_DENIED, why);
 		return;
 	} else {
 		narrow_for_gateway(node, call->who, poll);
