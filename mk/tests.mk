@@ -91,8 +91,12 @@ FUZZ_SOURCES_restore := tests/fuzz/fuzz_restore.c $(call sources,policy) $(FUZZ_
 FUZZ_LIBS_restore    := $(FUZZ_LIBS_ledger)
 FUZZERS += key_file
 FUZZ_SOURCES_key_file := tests/fuzz/fuzz_key_file.c $(filter-out tests/%,$(FUZZ_SOURCES_table)) base/units.c \
-	base/clock.c $(addprefix tools/transfer/,key_row.c key_reader.c key_writer.c timestamp.c redis_url.c redis_memory.c)
+	base/clock.c tools/keys/csv_cell.c $(addprefix tools/transfer/,key_row.c key_reader.c key_writer.c timestamp.c redis_url.c redis_memory.c)
 FUZZ_LIBS_key_file   := $(LIBS_tools)
+FUZZERS += name_list
+FUZZ_SOURCES_name_list := tests/fuzz/fuzz_name_list.c $(filter-out tests/%,$(FUZZ_SOURCES_table)) tools/erasure/name_list.c \
+	client/view/form.c client/view/json.c base/clock.c base/units.c
+FUZZ_LIBS_name_list  := $(LIBS_tools)
 -include $(call below,$(FUZZ_OUT)/obj,*.d)
 $(FUZZ_OUT)/obj/%.o: %.c
 	@mkdir -p $(@D)
@@ -316,6 +320,11 @@ bench-erasure: all
 	$(Q)PATH=$(abspath $(OUT))/bin:$$PATH DOMICILED_AUTOPILOT_SPLIT_SIZE=16TiB DOMICILED_AUTOPILOT_SPLIT_RATE=1000000 \
 	  domctl demo -q lan3 --policies bench/$(if $(ALIASES),aliases,erasure).yaml -- bench/bench-erasure \
 	  $(if $(MEGABYTES),--megabytes $(MEGABYTES)) $(if $(SHARDS),--shards $(SHARDS)) $(if $(ALIASES),--aliases $(ALIASES) --erasures 7)
+.PHONY: bench-erase-list
+bench-erase-list: all driver-python
+	$(Q)PATH=$(abspath $(OUT))/bin:$$PATH PYTHONPATH=$(abspath $(PYTHON_SITE)) \
+	  domctl demo -q lan3 --policies bench/erasure.yaml -- bench/bench-erase-list \
+	  $(if $(CUSTOMERS),--customers $(CUSTOMERS)) $(if $(AT_ONCE),--at-once $(AT_ONCE))
 .PHONY: bench-check
 bench-check: all
 	$(Q)PATH=$(abspath $(OUT))/bin:$$PATH DOMICILED_AUTOPILOT_SPLIT_SIZE=16TiB DOMICILED_AUTOPILOT_SPLIT_RATE=1000000 \

@@ -46,4 +46,10 @@ static inline struct hash128 record_id_of_subject(struct hash128 subject, uint8_
 	return (struct hash128){ .high = subject.high ^ row, .low = subject.low };
 }
 
+/* The ID of the record of the first erasure that deleted keys of this key or prefix. */
+static inline struct hash128 record_id_of_deleted(struct hash128 name)
+{
+	return record_id_of_subject(name, UINT8_MAX);
+}
+
 #endif

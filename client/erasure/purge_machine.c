@@ -27,6 +27,7 @@ bool purge_init(struct purge *purge, const struct purge_options *options)
 	purge->target.shard_key = options->shard_key;
 	purge->receipt.deleted = options->deleted;
 	purge->round = options->round;
+	purge->found = options->round > 0 || (options->deleted > 0 && options->deleted != RECEIPT_UNCOUNTED);
 	purge->ignores_targets = options->ignores_targets;
 	purge->no_wait = purge->target.no_receipt = options->no_wait;
 	purge->subject_home = options->home;
@@ -53,6 +54,8 @@ static void fail(struct purge *purge, enum status status, const char *message)
 static void end_with_receipt(struct purge *purge, enum status status)
 {
 	assert(status != STATUS_OK || purge->no_wait || receipt_unconfirmed(&purge->receipt) == 0);
+	if (purge->query.level5 && purge->target.kind != ERASE_OLD_HOME)
+		purge->receipt.finding = purge->found ? RECEIPT_FOUND : RECEIPT_NOT_FOUND;
 	purge->finished = purge->has_receipt = true;
 	purge->status = status;
 }
@@ -80,7 +83,9 @@ static struct erase_query new_query(const struct router *router, const struct pu
 {
 	const struct cluster_map *map = router_map(router);
 	struct erase_query query = { .evidence = map_feature(map, FEATURE_ERASE_EVIDENCE),
-		.home = home_of(map, purge) };
+		.home = home_of(map, purge),
+		.level5 = map_feature(map, FEATURE_ERASE_FOUND),
+		.deleted = purge->receipt.deleted > 0 && purge->receipt.deleted != RECEIPT_UNCOUNTED };
 	struct subject subject;
 	char why[ROUTER_WHY_MAX];
 
@@ -169,6 +174,7 @@ static bool take_answer(const struct cluster_map *map, struct purge *purge, uint
 		purge->heard_epoch = answer.map_epoch;
 	if (answer.erased_in != 0)
 		purge->erased_in = answer.erased_in;
+	purge->found |= answer.on_record || answer.erased_in != 0 || answer.found_in != 0;
 	if (answer.needs_index && !purge->target.has_aliases) {
 		purge->target.has_aliases = true;
 		purge->planned_epoch = 0;

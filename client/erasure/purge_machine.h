@@ -41,6 +41,7 @@ struct purge {
 	struct place written_for; /* Empty unless a gateway acts for a client. */
 	uint64_t subject_home;	  /* See purge_options.home. For a subject, where it was erased. */
 	uint64_t erased_in;	  /* As some node has answered. */
+	bool found;		  /* This erasure or one on record has found the name. */
 	uint32_t finder;	  /* The position of a node that found the name, if `found_in` is not empty. */
 	unsigned round;
 	bool no_wait, ignores_targets;

@@ -38,6 +38,18 @@ size_t form_visible_size(struct bytes text)
 	return size;
 }
 
+bool form_is_visible(struct bytes bytes)
+{
+	const uint8_t *data = bytes.data;
+
+	for (size_t i = 0, size; i < bytes.size; i += size) {
+		size = data[i] >= 0x20 && data[i] < 0x7f ? 1 : form_visible_size(bytes_of(data + i, bytes.size - i));
+		if (size == 0)
+			return false;
+	}
+	return true;
+}
+
 static void escape_for_terminal(char *text, size_t capacity, struct bytes bytes)
 {
 	const uint8_t *data = bytes.data;

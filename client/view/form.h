@@ -13,6 +13,8 @@ char *form_encode(enum form form, struct bytes bytes); /* for the caller to free
 /* The size of the multi-byte character that begins the text, which must not be empty. 0 if it is invalid, a control,
  * or hides or reorders text. */
 size_t form_visible_size(struct bytes text);
+/* Whether it is UTF-8 without controls, and without characters that hide or reorder text. */
+bool form_is_visible(struct bytes bytes);
 /* {"key":..., "key_b64":...} into the object: text in the form, and always base64. */
 void set_bytes(json_t *object, const char *name, enum form form, struct bytes bytes);
 

@@ -71,7 +71,7 @@ enum status erase_request_decode(struct bytes bytes, struct erase_request *reque
 	return unpack_end(&unpacker) ? STATUS_OK : STATUS_INVALID;
 }
 
-/* The form with evidence begins with an empty request, which the earlier form never has. */
+/* Each form has an empty request where the one before it has the request, which is never empty. */
 static void poll_codec(struct codec codec, struct bytes *request, struct erase_start *start, struct erase_query *query)
 {
 	struct bytes empty = { 0 };
@@ -84,6 +84,11 @@ static void poll_codec(struct codec codec, struct bytes *request, struct erase_s
 		codec_u64(codec, &query->subject.high);
 		codec_u64(codec, &query->home);
 		codec_u64(codec, &query->waived);
+		codec_bytes(codec, query->level5 ? &empty : request, REQUEST_SIZE_MAX);
+		CODEC_SET(codec, query->level5, request->size == 0);
+	}
+	if (query->level5) {
+		codec_bool(codec, &query->deleted);
 		codec_bytes(codec, request, REQUEST_SIZE_MAX);
 	}
 	codec_u64(codec, &start->boot);
@@ -177,7 +182,10 @@ static void answer_codec(struct codec codec, struct erase_answer *answer)
 		CODEC_SET(codec, answer->evidence, true);
 		codec_u64(codec, &answer->found_in);
 		codec_u64(codec, &answer->erased_in);
-		codec_tail_flag(codec, &answer->needs_index);
+	}
+	if (answer->evidence && CODEC_TAIL(codec, answer->needs_index || answer->on_record)) {
+		CODEC_FLAGS(codec, &answer->needs_index, &answer->on_record);
+		CODEC_CHECK(codec, answer->needs_index || answer->on_record);
 	}
 }
 CODEC_ENCODER(erase_answer_encode, answer_codec, struct erase_answer)

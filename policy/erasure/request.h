@@ -77,6 +77,8 @@ struct erase_query {
 	uint64_t home;		/* The policy whose nodes can check the client's right to the name; 0 if none can. For
 				   ERASE_OLD_HOME, the new home. */
 	uint64_t waived;	/* Bit per policy of the request: a gateway's own client may not write it. */
+	bool level5;  /* The form of FEATURE_ERASE_FOUND, whose answer may have `on_record`. It needs `evidence`. */
+	bool deleted; /* With `level5`: the client has deleted keys of the name, which the record is to say. */
 };
 
 /* The body of ERASE_VERB. */
@@ -114,6 +116,7 @@ struct erase_answer {
 	uint64_t found_in;  /* A policy in which the name exists, and the client must delete it again; or 0. */
 	uint64_t erased_in; /* A policy that has the tombstone of the erased subject; or 0. */
 	bool needs_index;   /* The cluster has aliases, so the request must cover the subject's directory. */
+	bool on_record; /* A replica has the record of an erasure that found the name: this one, or an earlier one. */
 };
 void erase_answer_encode(const struct erase_answer *answer, struct packer *packer);
 enum status erase_answer_decode(struct bytes bytes, struct erase_answer *answer) MUST;

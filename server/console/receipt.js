@@ -9,7 +9,7 @@ import { Table, time, Toned } from './parts.js';
  * @typedef {{ place: string, confirmed: boolean, erased_at?: string, reason?: string }} Confirmation
  * @typedef {{ target: string, place: string, exclusion_stored: boolean, count: ?number, held_until: ?string, reason?: string }} Target
  * @typedef {{ name: string, acknowledged: boolean, lost: boolean, name_kept_until: ?string }} Feed
- * @typedef {{ cluster: string, complete: boolean, erased: { kind: string }, requested_by: { name: string },
+ * @typedef {{ cluster: string, complete: boolean, found?: ?boolean, erased: { kind: string }, requested_by: { name: string },
  *   policies: { name: string }[], nodes: Confirmation[], backups: Target[], feeds?: Feed[] }} Verified
  */
 /**
@@ -51,12 +51,13 @@ const feed_columns = [
 ];
 
 /** @param {{ receipt: Verified }} properties */
-function Contents({ receipt: { cluster, complete, erased, requested_by, policies, nodes, backups, feeds = [] } }) {
+function Contents({ receipt: { cluster, complete, found, erased, requested_by, policies, nodes, backups, feeds = [] } }) {
 	const verdict = complete ? 'The receipt is valid and complete.' : 'The receipt is valid, but the erasure is incomplete.';
 	const targets = backups.map((one) => ({ ...one, id: one.target }));
 	return html`<p class="lead" role="status"><${Toned} tone=${complete ? 'good' : 'bad'}>${verdict}<//>${' '}
 			It is for ${kinds[erased.kind] ?? erased.kind}, requested by ${requested_by.name} in cluster ${cluster}.${' '}
 			Policies: ${policies.map(({ name }) => name || '(deleted)').join(', ')}.</p>
+		${found === false && html`<p class="prose"><${Toned} tone="bad">Nothing was found under this name.<//></p>`}
 		<${Table} caption="Confirmations" rows=${nodes.map((one, id) => ({ ...one, id }))} columns=${node_columns} />
 		${targets.length > 0 && html`<${Table} caption="Backups" rows=${targets} columns=${target_columns} />`}
 		${feeds.length > 0 && html`<${Table} caption="Feeds" rows=${feeds} columns=${feed_columns} />`}`;

@@ -10,7 +10,7 @@
 
 enum { RETRY_MS = 20, PATIENCE_MS = 60000, ERASURES_MAX = 3 };
 
-static struct eraser eraser;
+static struct eraser eraser, listed[ERASER_LIST_MAX];
 
 static struct world *world_of_eraser(void)
 {
@@ -23,21 +23,28 @@ struct eraser *eraser_start(struct world *world, unsigned region)
 	return &eraser;
 }
 
-static void drop_polls(void)
+static void drop_polls(struct eraser *own)
 {
 	for (uint32_t i = 0; i < MAP_NODES_MAX; i++) {
-		sim_call_free(eraser.polls[i]);
-		eraser.polls[i] = NULL;
+		sim_call_free(own->polls[i]);
+		own->polls[i] = NULL;
 	}
+}
+
+static void clear(struct eraser *own)
+{
+	if (own->caller == NULL)
+		return;
+	drop_polls(own);
+	purge_clear(&own->purge);
+	memset(own, 0, sizeof(*own));
 }
 
 void eraser_free(void)
 {
-	if (eraser.caller == NULL)
-		return;
-	drop_polls();
-	purge_clear(&eraser.purge);
-	memset(&eraser, 0, sizeof(eraser));
+	clear(&eraser);
+	for (unsigned i = 0; i < ERASER_LIST_MAX; i++)
+		clear(&listed[i]);
 }
 
 /* --- requests --- */
@@ -89,12 +96,12 @@ void eraser_delete(struct bytes name)
 
 /* --- polls --- */
 
-static void take_poll(struct world *world, uint32_t at)
+static void take_poll(struct world *world, struct eraser *own, uint32_t at)
 {
-	struct sim_call *poll = eraser.polls[at];
-	const struct erase_outcome *outcome = &eraser.purge.receipt.outcomes[at];
+	struct sim_call *poll = own->polls[at];
+	const struct erase_outcome *outcome = &own->purge.receipt.outcomes[at];
 
-	purge_polled(&eraser.purge, at, poll->status,
+	purge_polled(&own->purge, at, poll->status,
 		poll->status == STATUS_OK ? buffer_bytes(poll->value) : bytes_of(NULL, 0), poll->message,
 		world->now_ns);
 	if (poll->status != STATUS_OK && poll->status != STATUS_TIMED_OUT && poll->status != STATUS_BUSY)
@@ -102,55 +109,57 @@ static void take_poll(struct world *world, uint32_t at)
 	if (!outcome->confirmed)
 		world_log(world, "eraser: node %u: %.*s", poll->slot, (int)outcome->reason.size,
 			(const char *)outcome->reason.data);
-	if (eraser.answered != NULL && poll->status == STATUS_OK)
-		eraser.answered(world, poll->slot, outcome);
+	if (own->answered != NULL && poll->status == STATUS_OK)
+		own->answered(world, poll->slot, outcome);
 	sim_call_free(poll);
-	eraser.polls[at] = NULL;
+	own->polls[at] = NULL;
 }
 
 static event_fn on_wake;
 
-static void send_poll(uint32_t at)
+static void send_poll(struct eraser *own, uint32_t at)
 {
-	struct purge *purge = &eraser.purge;
+	struct purge *purge = &own->purge;
 	const struct erase_query query = purge->query;
 
-	if (eraser.sends_no_query)
+	if (own->sends_no_query)
 		purge->query = (struct erase_query){ 0 };
 	struct buffer *body = purge_poll(purge, at);
 
 	if (body == NULL)
 		abort();
 	purge->query = query;
-	eraser.polls[at] = caller_ask(eraser.caller, purge->receipt.request.nodes[at].id, ERASE_VERB,
-		buffer_bytes(body), PURGE_POLL_TIMEOUT_MS);
-	eraser.polls[at]->wake = on_wake;
+	own->polls[at] = caller_ask(own->caller, purge->receipt.request.nodes[at].id, ERASE_VERB, buffer_bytes(body),
+		PURGE_POLL_TIMEOUT_MS);
+	own->polls[at]->wake = on_wake;
+	own->polls[at]->arg = own;
 	buffer_unref(body);
 }
 
 static void on_wake(struct world *world, void *arg, uint64_t value, struct buffer *bytes)
 {
-	struct purge *purge = &eraser.purge;
+	struct eraser *own = arg;
+	struct purge *purge = &own->purge;
 
-	(void)arg, (void)value, (void)bytes;
+	(void)value, (void)bytes;
 	for (uint32_t i = 0; i < purge->receipt.request.node_count && !purge->finished; i++)
-		if (eraser.polls[i] != NULL && eraser.polls[i]->ended)
-			take_poll(world, i);
+		if (own->polls[i] != NULL && own->polls[i]->ended)
+			take_poll(world, own, i);
 	const struct purge_action action =
 		purge->finished ? (struct purge_action){ 0 } : purge_step(purge, world->now_ns);
 
 	if (purge->finished || action.restarted)
-		drop_polls();
+		drop_polls(own);
 	if (purge->finished)
 		return;
 	if (action.map_wanted != 0)
-		client_process_ask_map(&eraser.caller->client);
+		client_process_ask_map(&own->caller->client);
 	for (uint32_t i = 0; i < purge->receipt.request.node_count; i++)
 		if (purge_poll_is_due(purge, i))
-			send_poll(i);
-	if (action.until_ns != eraser.wake_ns && action.until_ns != UINT64_MAX)
-		world_at(world, action.until_ns, on_wake, NULL, 0, NULL);
-	eraser.wake_ns = action.until_ns;
+			send_poll(own, i);
+	if (action.until_ns != own->wake_ns && action.until_ns != UINT64_MAX)
+		world_at(world, action.until_ns, on_wake, own, 0, NULL);
+	own->wake_ns = action.until_ns;
 }
 
 /* The library has the map from the deletion, which a scenario may have made in another way. */
@@ -164,44 +173,64 @@ static void learn_newest_map(struct world *world)
 	}
 }
 
-static void begin_round(unsigned round)
+static void begin_round(struct eraser *own, unsigned round)
 {
-	struct client_process *client = &eraser.caller->client;
-	struct purge *purge = &eraser.purge;
+	struct client_process *client = &own->caller->client;
+	struct purge *purge = &own->purge;
 
 	learn_newest_map(client->world);
-	drop_polls();
+	drop_polls(own);
 	purge_clear(purge);
 	memset(purge, 0, sizeof(*purge));
-	eraser.options.round = round;
-	if (!purge_init(purge, &eraser.options))
+	own->options.round = round;
+	if (!purge_init(purge, &own->options))
 		abort();
 	purge->router = client->shared.router;
 	purge->requester_place = bytes_text(client->who.place.text);
 	purge->requester_name = bytes_text(client->who.name);
 	purge->deadline_ns = UINT64_MAX;
 	memcpy(purge->receipt.salt, &client->requests, sizeof(client->requests)); /* Each purge has its own. */
-	world_at(client->world, client->world->now_ns, on_wake, NULL, 0, NULL);
+	world_at(client->world, client->world->now_ns, on_wake, own, 0, NULL);
 }
 
-void eraser_begin_purge(const struct purge_options *options)
+static void begin_purge(struct eraser *own, const struct purge_options *options)
 {
 	assert(options->policy_count <= SUBJECT_HOMES_MAX);
-	eraser.options = *options;
-	eraser.options.policies = memcpy(eraser.policies, options->policies, options->policy_count * sizeof(uint64_t));
-	begin_round(options->round);
+	own->options = *options;
+	own->options.policies = memcpy(own->policies, options->policies, options->policy_count * sizeof(uint64_t));
+	begin_round(own, options->round);
 }
 
-void eraser_begin_purge_of(struct bytes name)
+static void begin_purge_of(struct eraser *own, struct bytes name)
 {
 	unsigned count;
 	const uint64_t *homes = binding_homes(map_binding_of(world_newest_map(world_of_eraser()), name), &count);
 
-	eraser_begin_purge(&(struct purge_options){ .policies = homes,
-		.policy_count = count,
-		.kind = is_subject(name) ? ERASE_SUBJECT : ERASE_KEY,
-		.name = name,
-		.shard_key = name });
+	begin_purge(own, &(struct purge_options){ .policies = homes,
+				 .policy_count = count,
+				 .kind = is_subject(name) ? ERASE_SUBJECT : ERASE_KEY,
+				 .name = name,
+				 .shard_key = name });
+}
+
+void eraser_begin_purge(const struct purge_options *options)
+{
+	begin_purge(&eraser, options);
+}
+
+void eraser_begin_purge_of(struct bytes name)
+{
+	begin_purge_of(&eraser, name);
+}
+
+const struct eraser *eraser_begin_list(const struct bytes names[], unsigned count)
+{
+	assert(count <= ERASER_LIST_MAX);
+	for (unsigned i = 0; i < count; i++) {
+		listed[i].caller = eraser.caller;
+		begin_purge_of(&listed[i], names[i]);
+	}
+	return listed;
 }
 
 bool eraser_await_purge(unsigned ms)
@@ -214,7 +243,7 @@ bool eraser_await_purge(unsigned ms)
 		if (!purge->deletes_again)
 			continue;
 		delete_in(eraser.options.name, purge->found_in);
-		begin_round(purge->round + 1);
+		begin_round(&eraser, purge->round + 1);
 	}
 	if (purge->finished && purge->status != STATUS_OK && purge->found_in[0] == '\0')
 		world_fail(world, "an erasure ends with %s: %s", status_name(purge->status), purge->message);
@@ -232,6 +261,6 @@ void eraser_confirm(void)
 			return;
 		}
 		eraser_delete(eraser.options.name);
-		begin_round(0);
+		begin_round(&eraser, 0);
 	}
 }

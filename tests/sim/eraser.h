@@ -6,6 +6,8 @@
 #include "client/erasure/purge_machine.h"
 #include "tests/sim/caller.h"
 
+enum { ERASER_LIST_MAX = 32 };
+
 struct eraser {
 	struct caller *caller;
 	/* A scenario may set these. */
@@ -31,6 +33,8 @@ void eraser_delete(struct bytes name); /* Deletes a key, or queues the erasure o
 void eraser_begin_purge(const struct purge_options *options);
 /* The same for a deleted key or an erased subject, in every policy of its binding. */
 void eraser_begin_purge_of(struct bytes name);
+/* The same for all names at once, beside the purge above. Returns one eraser for each. They delete nothing again. */
+const struct eraser *eraser_begin_list(const struct bytes names[], unsigned count);
 /* True once every node has confirmed. False if the last round still finds the name, if that takes longer than `ms`, or
  * if the world has failed. Any other end of the erasure fails the world. */
 bool eraser_await_purge(unsigned ms);

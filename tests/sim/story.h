@@ -29,6 +29,7 @@ extern const struct stories stories_signed;
 extern const struct stories stories_split;
 extern const struct stories stories_erasure;
 extern const struct stories stories_receipts;
+extern const struct stories stories_erase_list;
 extern const struct stories stories_records;
 extern const struct stories stories_restore_fence;
 extern const struct stories stories_restore_homes;

@@ -23,18 +23,16 @@ bool receipt_wanted(const struct invocation *invocation, const json_t *file)
 	return is_receipt(file) || flag_given(invocation, "key");
 }
 
-static int check_signatures(const struct invocation *invocation, const struct receipt *receipt)
+static int check_signatures(
+	const struct invocation *invocation, const struct trusted *trusted, const struct receipt *receipt)
 {
 	struct x509_st *cas[TRUSTED_MAX];
 	struct receipt_fault fault;
-	struct trusted trusted;
-	int code = audit_trust(invocation, &trusted);
+	int code = EXIT_OK;
 
-	if (code != EXIT_OK)
-		return code;
-	for (unsigned i = 0; i < trusted.count; i++)
-		cas[i] = trusted.at[i].certificate;
-	if (!receipt_verify_signatures(receipt, cas, trusted.count, &fault)) {
+	for (unsigned i = 0; i < trusted->count; i++)
+		cas[i] = trusted->at[i].certificate;
+	if (!receipt_verify_signatures(receipt, cas, trusted->count, &fault)) {
 		char *who = form_encode(FORM_ESCAPE, fault.who);
 
 		code = fail(invocation, "DOM-E002", "the receipt failed verification",
@@ -44,7 +42,6 @@ static int check_signatures(const struct invocation *invocation, const struct re
 			"%s %s: %s", fault.role, who, fault.problem);
 		free(who);
 	}
-	trusted_free(&trusted);
 	return code;
 }
 
@@ -96,38 +93,64 @@ static int report_unconfirmed(const struct invocation *invocation, const json_t 
 		field_text(json_array_get(json_object_get(file, "nodes"), first), "place"));
 }
 
-static int check_evidence(const struct invocation *invocation, json_t *file, struct bytes evidence)
+/* The caller frees *evidence, from which the receipt borrows. */
+static int decode(
+	const struct invocation *invocation, const json_t *file, struct owned_bytes *evidence, struct receipt *receipt)
 {
-	static struct receipt receipt;
+	const char *why;
 
-	if (receipt_decode(evidence, &receipt) != STATUS_OK)
+	if (!form_decode(FORM_BASE64, field_text(file, "evidence"), evidence, &why))
+		*evidence = (struct owned_bytes){ 0 };
+	if (receipt_decode(owned(evidence), receipt) != STATUS_OK)
 		return fail(invocation, "DOM-E002", "the receipt failed verification",
 			"get an unmodified copy, or check it with the domctl version that created it",
 			"its evidence is missing or malformed");
-	if (!receipt_file_equals(file, receipt_render(&receipt, evidence)))
+	if (!receipt_file_equals(file, receipt_render(receipt, owned(evidence))))
 		return fail(invocation, "DOM-E002", "the receipt failed verification", altered,
 			"its fields differ from its signed evidence");
-	int code = check_signatures(invocation, &receipt);
-	if (code == EXIT_OK)
-		code = check_names(invocation, &receipt);
-	if (code != EXIT_OK)
-		return code;
-	receipt_show(invocation, file, true);
-	return report_unconfirmed(invocation, file, &receipt);
+	return EXIT_OK;
 }
 
 int receipt_check(const struct invocation *invocation, json_t *file)
 {
-	json_t *receipt = receipt_file_unwrap(file);
-	struct owned_bytes evidence = { 0 };
-	const char *why;
+	static struct receipt receipt;
+	struct owned_bytes evidence;
+	struct trusted trusted;
 
 	if (!is_receipt(file))
 		return fail(invocation, "DOM-U003", "--key applies only to an erasure receipt", "leave out --key",
 			"%s is not a receipt", invocation->arguments[0]);
-	if (!form_decode(FORM_BASE64, field_text(receipt, "evidence"), &evidence, &why))
-		evidence = (struct owned_bytes){ 0 };
-	const int code = check_evidence(invocation, receipt, owned(&evidence));
+	file = receipt_file_unwrap(file);
+	int code = decode(invocation, file, &evidence, &receipt);
+
+	if (code == EXIT_OK && (code = audit_trust(invocation, &trusted)) == EXIT_OK) {
+		code = check_signatures(invocation, &trusted, &receipt);
+		trusted_free(&trusted);
+	}
+	if (code == EXIT_OK)
+		code = check_names(invocation, &receipt);
+	if (code == EXIT_OK) {
+		receipt_show(invocation, file, true);
+		code = report_unconfirmed(invocation, file, &receipt);
+	}
+	free(evidence.data);
+	return code;
+}
+
+int receipt_check_subject(
+	const struct invocation *invocation, const struct trusted *trusted, const json_t *file, const char *name)
+{
+	static struct receipt receipt;
+	struct owned_bytes evidence;
+	int code = decode(invocation, file, &evidence, &receipt);
+
+	if (code == EXIT_OK)
+		code = check_signatures(invocation, trusted, &receipt);
+	if (code == EXIT_OK && (receipt.request.kind != ERASE_SUBJECT || !receipt_is_for(&receipt, bytes_text(name))))
+		code = fail(invocation, "DOM-E003", "the receipt is valid, but for another name", NULL,
+			"the receipt is not for the erasure of this subject");
+	if (code == EXIT_OK)
+		code = report_unconfirmed(invocation, file, &receipt);
 	free(evidence.data);
 	return code;
 }

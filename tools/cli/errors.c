@@ -257,6 +257,12 @@ const struct error_code error_codes[] = {
 	{ "DOM-E003", EXIT_CHECK, "the receipt is for another name",
 		"A receipt holds a salted hash of the erased key, prefix or subject. --key must be that exact\n"
 		"name: for a prefix, the prefix and not a key under it." },
+	{ "DOM-E004", EXIT_USAGE, "the list of subjects was refused",
+		"A row cannot be read, or a name is not a subject's, or an editor or a spreadsheet seems to have\n"
+		"altered it. Nothing was erased. If such a name is right, use `domctl subject erase` for it." },
+	{ "DOM-E005", EXIT_NOT_FOUND, "some subjects of a list were not found",
+		"Every name has a complete receipt, and no restore brings it back. But the cluster had nothing\n"
+		"under some names, and no record of erasing them. Look for typing errors and lost leading zeros." },
 	{ "DOM-A040", EXIT_CHECK, "an access log failed verification",
 		"Keep the node's data directory, and find out who had access to it. truncated, rewritten: the\n"
 		"log does not contain its signed head. missing, damaged: files were deleted or corrupted; a\n"

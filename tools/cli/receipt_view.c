@@ -34,6 +34,9 @@ static void print_summary(const json_t *receipt, bool each_node)
 		printf("%s %s", i > 0 ? "," : "", name[0] != '\0' ? name : "(deleted)");
 	}
 	puts(each_node ? "" : " (--wait waits for their confirmations)");
+	if (json_is_false(json_object_get(receipt, "found")))
+		puts("NOT FOUND: the cluster had nothing under this name, and no record of erasing anything; check its "
+		     "spelling");
 }
 
 /* A backup's ID begins with the first digits of its cluster's. */

@@ -214,8 +214,9 @@ static void reject_doubtful_row(struct table_reader *reader, struct table_row *r
 		table_reject(reader, row,
 			"the file seems to be cut off in this row; if the row is whole, end it with a newline");
 	} else if (table_csv_filled_cells(reader, width) > 0) {
-		table_reject(reader, row, "the row has more than %zu columns; quote cells that contain the delimiter%s",
-			width, csv->header_width > 0 ? "" : ", or name the columns in a header");
+		table_reject(reader, row,
+			"the row has more than %zu column%s; quote cells that contain the delimiter%s", width,
+			width == 1 ? "" : "s", csv->header_width > 0 ? "" : ", or name the columns in a header");
 	}
 }
 
@@ -301,7 +302,10 @@ bool table_csv_next(struct table_reader *reader, struct table_row *row)
 		/* `\.` ends the data of a COPY. */
 		if (reader->csv.row.has_escapes && reader->csv.row.count == 1 && strcmp(reader->csv.row.text, ".") == 0)
 			continue;
-		if (table_csv_filled_cells(reader, 0) <= (row->line < reader->csv.header_line ? 1u : 0u))
+		const bool may_be_title =
+			row->line < reader->csv.header_line && table_required_count(reader->layout) > 1;
+
+		if (table_csv_filled_cells(reader, 0) <= (may_be_title ? 1u : 0u))
 			continue;
 		const enum row_kind kind = classify_row(reader, row->line);
 		if (kind == ROW_HEADER)

@@ -42,7 +42,6 @@ void table_reject(struct table_reader *reader, struct table_row *row, const char
 	__attribute__((format(printf, 3, 4)));
 /* 2 if the text is the column's name, 1 if it is its alias, otherwise 0. */
 unsigned table_name_rank(const char *text, const struct table_column *column);
-const char *table_skip_bom(const char *text); /* Concatenated files have one at each joint. */
 
 static inline unsigned table_required_count(const struct table_layout *layout)
 {

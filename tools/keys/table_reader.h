@@ -3,7 +3,8 @@
  *
  * The first lines decide the format, and for CSV the delimiter: comma, semicolon, tab or bar. A row that has the names
  * of all required columns is a header. It gives their order and lets other columns be ignored; titles above it are
- * skipped. Without one, the required columns are taken in order. Empty rows are skipped. */
+ * skipped, unless only one column is required. Without one, the required columns are taken in order. Empty rows are
+ * skipped. */
 #ifndef DOMICILE_TOOLS_KEYS_TABLE_READER_H
 #define DOMICILE_TOOLS_KEYS_TABLE_READER_H
 
@@ -56,6 +57,7 @@ json_t *table_ignored_columns(const struct table_reader *reader);
 void table_note_ignored(struct table_reader *reader, const char *name, uint64_t line);
 /* The first line so far of a tab-separated file that looks like TABLE_POSTGRES but is not read as that, or 0. */
 uint64_t table_line_with_escapes(const struct table_reader *reader);
+const char *table_skip_bom(const char *text); /* Concatenated files have one at each joint. */
 void table_close(struct table_reader *reader);
 
 #endif

@@ -31,6 +31,7 @@ SHARED_FLAG(value_format, "value-format", 0, FLAG_WORD, "escape|utf8|hex|base64|
 	"value encoding (default escape; utf8 takes the bytes literally)");
 SHARED_FLAG(assumed_home, "home", 0, FLAG_TEXT, "POLICY",
 	"take this as the home of the key's subject instead of looking it up");
+SHARED_FLAG(column, "column", 0, FLAG_TEXT, "TITLE", "the column of FILE that has the names (default subject)");
 SHARED_FLAG(file, "file", 0, FLAG_TEXT, "FILE", "write to this file instead of standard output");
 SHARED_FLAG(
 	fence_nodes, "fence", 0, FLAG_TEXT, "NODE,...", "the nodes that may be fenced; refuse if the plan has another");

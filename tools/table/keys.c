@@ -336,6 +336,22 @@ static const struct command keys_commands[] = {
 		.mutates = true,
 		.run = run_subject_erase },
 	{ .noun = "subject",
+		.verb = "erase-list",
+		.arguments = "FILE DIR",
+		.argument_min = 2,
+		.argument_max = 2,
+		.complete = COMPLETE_FILE,
+		.summary = "erase the subjects in FILE, and write their receipts and a summary to DIR",
+		.detail = "FILE has one subject on each line, or is CSV or JSON Lines with a `subject` column; it\n"
+			  "may be -. One suspicious name stops it before anything is erased. Repeating it resumes.\n"
+			  "--timeout applies to each subject. Exit 1: the receipts are complete, but some names\n"
+			  "were not found; 15: some are missing. Needs feature level 5.",
+		.example = "domctl subject erase-list customers.csv receipts --column Customer",
+		.flags = FLAGS(&flag_column),
+		.kind = "ErasureList",
+		.mutates = true,
+		.run = run_subject_erase_list },
+	{ .noun = "subject",
 		.verb = "import",
 		.arguments = "FILE",
 		.argument_min = 1,

@@ -39,6 +39,7 @@ extern const struct flag flag_key_format;
 extern const struct flag flag_value_format;
 extern const struct flag flag_assumed_home;
 extern const struct flag flag_file;
+extern const struct flag flag_column;
 extern const struct flag flag_fence_nodes;
 extern const struct flag flag_abandon_shards;
 

@@ -4,10 +4,10 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-#include <csv.h>
 #include <jansson.h>
 
 #include "base/text.h"
+#include "tools/keys/csv_cell.h"
 #include "tools/transfer/timestamp.h"
 
 /* NULL unless the bytes are UTF-8 without control characters other than tab, LF and CR. */
@@ -71,28 +71,6 @@ static void write_json_row(FILE *file, const struct key_row *row)
 
 /* --- CSV ------------------------------------------------------------------------------------------------ */
 
-static bool starts_with_one_of(const char *text, const char *characters)
-{
-	return text[0] != '\0' && strchr(characters, text[0]) != NULL;
-}
-
-/* Spreadsheets may drop leading white space, quotes and a leading apostrophe, so those do not hide a formula. */
-static bool needs_apostrophe(const char *text)
-{
-	return starts_with_one_of(text, "\t\r\n '") || starts_with_one_of(text + strspn(text, " \""), "=+-@");
-}
-
-/* A spreadsheet that splits at semicolons or tabs ignores the quotes, and would start a cell within this text. */
-static bool hides_formula(const char *text)
-{
-	while ((text = strpbrk(text, ";\t\r\n")) != NULL) {
-		text += 1 + strspn(text + 1, " \"");
-		if (starts_with_one_of(text, "=+-@"))
-			return true;
-	}
-	return false;
-}
-
 /* A key or value fills one of two cells. */
 struct csv_field {
 	json_t *text, *base64;
@@ -103,8 +81,8 @@ static struct csv_field csv_field_of(struct bytes bytes)
 {
 	json_t *text = as_text(bytes);
 
-	if (text != NULL && !hides_formula(json_string_value(text)))
-		return (struct csv_field){ .text = text, .escaped = needs_apostrophe(json_string_value(text)) };
+	if (text != NULL && !csv_hides_formula(json_string_value(text)))
+		return (struct csv_field){ .text = text, .escaped = csv_needs_apostrophe(json_string_value(text)) };
 	json_decref(text);
 	return (struct csv_field){ .base64 = as_base64(bytes) };
 }
@@ -112,19 +90,7 @@ static struct csv_field csv_field_of(struct bytes bytes)
 /* Takes over `cell`, which may be NULL. */
 static void write_last_cell(FILE *file, json_t *cell)
 {
-	if (cell != NULL && needs_apostrophe(json_string_value(cell))) {
-		json_t *escaped = json_sprintf("'%s", json_string_value(cell));
-
-		if (escaped == NULL)
-			abort();
-		json_decref(cell);
-		cell = escaped;
-	}
-	const char *text = cell ? json_string_value(cell) : "";
-	if (strpbrk(text, ",;\" \t\r\n") != NULL)
-		(void)csv_fwrite(file, text, json_string_length(cell));
-	else
-		fputs(text, file);
+	csv_write_cell(file, cell != NULL ? json_string_value(cell) : "");
 	json_decref(cell);
 }
 

@@ -181,7 +181,7 @@ static void every_route_needs_exactly_its_rights(void **state)
 
 	(void)state;
 	for (unsigned held = 0; held <= (R | W | H | AUDITOR); held++) {
-		FIXTURE_SET(true, { "token:a", SECRET, "k", held & ACCESS_RIGHTS_ALL,
+		FIXTURE_SET(true, { "token:a", SECRET, "k", held & ACCESS_RIGHTS_LEVEL_4,
 					  (held & AUDITOR) != 0 ? ACCESS_ROLE_AUDITOR : 0, NULL });
 		for (size_t at = 0; at < sizeof(samples) / sizeof(samples[0]); at++) {
 			const struct sample *sample = &samples[at];
@@ -215,7 +215,7 @@ static void the_access_log_needs_a_token_with_the_role_and_the_right(void **stat
 {
 	(void)state;
 	for (unsigned held = 0; held <= (R | W | H | AUDITOR); held++) {
-		FIXTURE_SET(true, { "token:a", SECRET, "k/", held & ACCESS_RIGHTS_ALL,
+		FIXTURE_SET(true, { "token:a", SECRET, "k/", held & ACCESS_RIGHTS_LEVEL_4,
 					  (held & AUDITOR) != 0 ? ACCESS_ROLE_AUDITOR : 0, NULL });
 		assert_int_equal(status_of(ask("GET /v1/subject-access/k", BEARER("a:" SECRET))),
 			(held & (R | AUDITOR)) == (R | AUDITOR) ? 400 : 403);

@@ -503,7 +503,8 @@ static void test_changes(void **state)
 	CHANGE("records-taken", CHANGE_RECORDS_TAKEN, .taken = { 11, 12 });
 	CHANGE("unit-finalized", CHANGE_UNIT_FINALIZED, .finalized = { 11, FINALIZATION_TARGET_ERASURES, 12 });
 	CHANGE("hash-secret", CHANGE_HASH_SECRET, .hash_secret = "secret");
-	CHANGE("access", CHANGE_ACCESS, .access = { "digest", { true, 11, 12 }, 13, 14, SLICE("records"), "by" });
+	CHANGE("access", CHANGE_ACCESS,
+		.access = { "digest", { true, 11, 12, false }, 13, 14, SLICE("records"), "by" });
 	CHANGE("signing", CHANGE_SIGNING, .signing.required = 1, .signing.sequence = 11, .signed_digest = "digest",
 		.signature = SIGNATURE);
 	CHANGE("consent-approve", CHANGE_CONSENT, .consent.action = CONSENT_APPROVE, .consent.record = APPROVAL);
@@ -766,7 +767,10 @@ static void test_erasure_records(void **state)
 		{ { 1, SLICE("a") }, { 2, SLICE("b") } });
 	GOLDEN("erase-old-home", erase_request, .kind = ERASE_OLD_HOME, .policy_count = 1, .node_count = 1,
 		.nodes = { { .id = 1 } });
-	GOLDEN("erase-poll", poll, SLICE("request"), { 11, 12 }, { true, SLICE("known"), { 13, 14 }, 15, 16 });
+	GOLDEN("erase-poll", poll, SLICE("request"), { 11, 12 },
+		{ true, SLICE("known"), { 13, 14 }, 15, 16, false, false });
+	GOLDEN("erase-poll-level-5", poll, SLICE("request"), { 11, 12 },
+		{ true, SLICE("known"), { 13, 14 }, 15, 16, true, true });
 	GOLDEN("erase-poll-level-2", poll, .request = SLICE("r"), .start = { 11, 12 }, .query.known = SLICE("known"));
 	GOLDEN("erase-answer", erase_answer, 11, { 12, 13 }, false,
 		{ .confirmed = true,
@@ -775,9 +779,11 @@ static void test_erasure_records(void **state)
 				.replicas = 16,
 				.certificate = SLICE("cert"),
 				.signature = SLICE("sig") } },
-		true, 17, 18, false);
+		true, 17, 18, false, false);
 	GOLDEN("erase-answer-index", erase_answer, .evidence = true, .needs_index = true,
 		.outcome.reason = SLICE("reason"));
+	GOLDEN("erase-answer-on-record", erase_answer, .evidence = true, .on_record = true,
+		.outcome.reason = SLICE("r"));
 	GOLDEN("erase-answer-feeds", erase_answer, .evidence = true, .outcome.confirmed = true,
 		.outcome.confirmation.feeds = SLICE("\13\0\0\0\0\0\0\0\1\0\0\0f\1\14\0\0\0\0\0\0\0"));
 	GOLDEN("erase-answer-level-2", erase_answer, .awaits_targets = true, .outcome.reason = SLICE("reason"));
@@ -861,6 +867,7 @@ static void test_access_records(void **state)
 	GOLDEN("credential", credential, { PASSWORD_ITERATIONS_MAX, "salt", "digest" }, "prefix", "eu");
 	GOLDEN("credential-random", credential, { PASSWORD_ITERATIONS_RANDOM, "salt", "digest" }, "", "");
 	GOLDEN("access-refusal", access_refusal, "who", 3, 11, 12);
+	GOLDEN("access-refusal-role", access_refusal, "who", ACCESS_NEEDS_ROLE, 11, 12);
 	GOLDEN("log-find", log_find, 11, 12, 13, 1);
 	GOLDEN("rules-report", rules_report, 11, "digest", true, { RULES_CONSENT, "a ~" }, SLICE("\1\2"));
 }

@@ -7,6 +7,7 @@
 #include <cmocka.h>
 
 /* tools/ has no archive to link. NOLINTBEGIN(bugprone-suspicious-include) */
+#include "tools/keys/csv_cell.c"
 #include "tools/keys/csv_row.c"
 #include "tools/keys/line_reader.c"
 #include "tools/keys/table_csv.c"

@@ -433,8 +433,10 @@ static void work(struct node *node, struct erase_poll *poll, struct erase_start 
 	erase_feeds_report(poll);
 	await_forgotten_rebinds(node, poll);
 	await_lost_nodes(node, poll);
-	if (poll->reason[0] == '\0')
-		sign(node, poll);
+	if (poll->reason[0] != '\0')
+		return;
+	poll->answer.on_record = poll->query.level5 && erase_exclude_has_found(node, poll);
+	sign(node, poll);
 }
 
 static void send_answer(struct node *node, uint64_t connection, uint64_t request, struct erase_poll *poll)

@@ -143,10 +143,8 @@ static bool may_write_all(const struct erase_poll *poll, const struct map_bindin
 	return true;
 }
 
-/* A subject that only backups have leaves no record of a job. The state of its erasure rests on this copy of a record,
- * whose ID can be looked up. */
-static void pack_subject_record(
-	const struct erase_poll *poll, const struct exclusion_record *record, struct packer *rows)
+/* A copy of a record, under an ID that can be looked up. */
+static void pack_known_record(struct hash128 id, const struct exclusion_record *record, struct packer *rows)
 {
 	uint8_t body[RECORD_BODY_MAX];
 	struct packer packer;
@@ -154,9 +152,7 @@ static void pack_subject_record(
 	pack_init(&packer, body, sizeof(body));
 	exclusion_record_encode(record, &packer);
 	assert(!packer.overflow);
-	record_row_encode(&(struct record_row){ .id = record_id_of_subject(poll->query.subject, 0),
-				  .body = pack_result(&packer) },
-		rows);
+	record_row_encode(&(struct record_row){ .id = id, .body = pack_result(&packer) }, rows);
 }
 
 /* A RECORDS_ADD step, or NULL without memory. The request is salted, so each erasure gets records of its own, and all
@@ -181,9 +177,12 @@ static struct buffer *records_of(
 		record.item = items[i];
 		erasure_record_pack(&record, poll->encoded, &packer);
 	}
+	/* A subject that only backups have leaves no record of a job, so the state of its erasure rests on this one. */
 	if (poll->request.kind == ERASE_SUBJECT && count > 0 && record.item.version == 0 &&
 		(poll->admin || may_write_all(poll, binding)))
-		pack_subject_record(poll, &record, &packer);
+		pack_known_record(record_id_of_subject(poll->query.subject, 0), &record, &packer);
+	else if (erase_is_of_keys(poll->request.kind) && count > 0 && poll->query.deleted)
+		pack_known_record(record_id_of_deleted(poll->request.name_hash), &record, &packer);
 	step->size = packer.size;
 	return step;
 }
@@ -231,6 +230,23 @@ void erase_exclude_record(struct node *node, struct erase_poll *poll, bool first
 			(void)await_records(node, poll, hosted, step, !first || driver_leads(hosted->driver));
 	}
 	buffer_unref(step);
+}
+
+bool erase_exclude_has_found(const struct node *node, const struct erase_poll *poll)
+{
+	const struct hash128 id = erase_is_of_keys(poll->request.kind)
+					  ? record_id_of_deleted(poll->request.name_hash)
+					  : record_id_of_subject(poll->query.subject, SUBJECT_ROW_ERASED);
+	struct record_found record;
+
+	for (size_t i = 0; i < node_hosted_slots(node); i++) {
+		const struct hosted *hosted = node_hosted_at(node, i);
+
+		if (takes_record(node, poll, hosted) && driver_rows_whole(hosted->driver) &&
+			driver_record_find(hosted->driver, id, &record) == STATUS_OK)
+			return true;
+	}
+	return false;
 }
 
 bool erase_exclude_may_hold(const struct node *node, const struct erase_poll *poll)

@@ -43,6 +43,8 @@ bool erase_poll_covers(const struct node *node, const struct erase_poll *poll, c
 /* From level 4 on: has the shards where the name could be written commit the erasure's record, and sets `unrecorded`.
  * A follower leaves that to its leader in the first poll. */
 void erase_exclude_record(struct node *node, struct erase_poll *poll, bool first);
+/* Whether a replica has the record of an erasure that found the name. */
+bool erase_exclude_has_found(const struct node *node, const struct erase_poll *poll);
 /* Has meta hold the record for each of the request's policies that has no shards yet. The poll waits for that. */
 void erase_exclude_hold(struct node *node, struct erase_poll *poll);
 /* False if the name lives in such a policy, and the client has not shown its right to erase it there. */

@@ -1,0 +1,329 @@
+/* domctl subject erase-list. It deletes every subject of the list before it asks for the first receipt, so that one
+ * pass of a replica removes them all. Calls go out in waves, whose members share the nodes' ReadIndex rounds, searches
+ * and stores in the targets. The receipts in DIR are the only state, so a repeated command resumes. */
+#include <errno.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "base/durable.h"
+#include "client/erasure/receipt_verify.h"
+#include "client/subject/subject.h"
+#include "client/view/json.h"
+#include "client/view/receipt_file.h"
+#include "policy/map/subject.h"
+#include "tools/cli/errors.h"
+#include "tools/cli/form.h"
+#include "tools/cli/session.h"
+#include "tools/cli/whole_file.h"
+#include "tools/erasure/list_run.h"
+#include "tools/erasure/report.h"
+#include "wire/message.h"
+
+enum {
+	WAVE_MAX = 250,	  /* Subjects. */
+	CALLS_MAX = 3000, /* Of a wave, with each receipt's polls; below the client's in_flight_max. */
+	STATUS_DEFERRED = 22,
+};
+
+static const char failure[] = "nothing was erased";
+
+struct list_eraser {
+	struct list_run run;
+	struct session session;
+	dom_options waiting; /* For calls that wait for a job or a pass. */
+	uint32_t wave_size;
+};
+
+/* A step is done for each subject that is still pending. */
+struct step {
+	bool needs_receipt; /* Only for those that have a complete receipt in DIR. */
+	dom_call *(*start)(struct list_eraser *eraser, dom_bytes name);
+	int (*end)(struct list_eraser *eraser, uint32_t at, const dom_call *call); /* A failure ends the command. */
+};
+
+static int cannot_write(const struct list_eraser *eraser, const char *path, int error)
+{
+	return fail(eraser->run.invocation, "DOM-D003", "cannot write the receipts",
+		"give a writable directory with free space, and repeat the command", "%s: %s", path, strerror(error));
+}
+
+static int note_failure(struct list_eraser *eraser, uint32_t at, enum list_result result, const dom_call *call)
+{
+	eraser->run.entries[at].status = dom_call_status(call);
+	list_run_set(&eraser->run, at, (int)dom_call_status(call) == STATUS_DEFERRED ? LIST_DEFERRED : result,
+		dom_call_message(call));
+	return EXIT_OK;
+}
+
+/* --- resuming --- */
+
+/* NULL unless DIR has this cluster's complete receipt for the subject. `audit check-list` verifies its signatures. */
+static json_t *load_receipt(const struct list_eraser *eraser, uint32_t at)
+{
+	static struct receipt receipt;
+	struct owned_bytes evidence = { 0 };
+	char path[PATH_MAX];
+	const char *why;
+
+	list_receipt_path(&eraser->run, at, 0, path);
+	json_t *file = json_load_file(path, JSON_REJECT_DUPLICATES, NULL);
+
+	if (!form_decode(FORM_BASE64, field_text(file, "evidence"), &evidence, &why))
+		evidence = (struct owned_bytes){ 0 };
+	if (!json_is_true(json_object_get(file, "complete")) ||
+		receipt_decode(owned(&evidence), &receipt) != STATUS_OK || receipt.request.kind != ERASE_SUBJECT ||
+		memcmp(receipt.request.cluster, eraser->session.map->cluster, sizeof(receipt.request.cluster)) != 0 ||
+		!receipt_is_for(&receipt, bytes_text(eraser->run.list.names[at].text)) ||
+		!receipt_file_equals(file, receipt_render(&receipt, owned(&evidence))) || durable_adopt(path) != 0) {
+		json_decref(file);
+		file = NULL;
+	}
+	free(evidence.data);
+	return file;
+}
+
+/* The file may be the only proof of an earlier erasure, but must not pass for that of this one. */
+static int set_receipt_aside(struct list_eraser *eraser, uint32_t at)
+{
+	char path[PATH_MAX], aside[PATH_MAX];
+	unsigned number = 0;
+
+	list_receipt_path(&eraser->run, at, 0, path);
+	do
+		list_receipt_path(&eraser->run, at, ++number, aside);
+	while (access(aside, F_OK) == 0);
+	const int error = durable_rename(path, aside);
+
+	eraser->run.entries[at].has_receipt = false;
+	return error == 0 ? EXIT_OK : cannot_write(eraser, aside, error);
+}
+
+static dom_call *start_look_up(struct list_eraser *eraser, dom_bytes name)
+{
+	return client_find_subject(eraser->session.client, name, NULL);
+}
+
+/* A subject that has a home again is erased again. */
+static int resume(struct list_eraser *eraser, uint32_t at, const dom_call *call)
+{
+	if (dom_call_status(call) == DOM_OK)
+		return set_receipt_aside(eraser, at);
+	if (dom_call_status(call) != DOM_NOT_FOUND)
+		return note_failure(eraser, at, LIST_INCOMPLETE, call);
+	json_t *receipt = load_receipt(eraser, at);
+	int code = EXIT_OK;
+
+	if (receipt == NULL)
+		code = set_receipt_aside(eraser, at);
+	else if (!list_run_set_complete(&eraser->run, at, receipt))
+		list_run_set(&eraser->run, at, LIST_PENDING, NULL);
+	json_decref(receipt);
+	return code;
+}
+
+/* --- erasing --- */
+
+static int preview(struct list_eraser *eraser, uint32_t at, const dom_call *call)
+{
+	if (dom_call_status(call) == DOM_OK)
+		list_run_set(&eraser->run, at, LIST_WOULD_ERASE, NULL);
+	else if (dom_call_status(call) == DOM_NOT_FOUND)
+		list_run_set(&eraser->run, at, LIST_NO_HOME, "it is already erased, or its name is misspelled");
+	else
+		return note_failure(eraser, at, LIST_FAILED, call);
+	return EXIT_OK;
+}
+
+static dom_call *start_erase(struct list_eraser *eraser, dom_bytes name)
+{
+	return dom_subject_erase(eraser->session.client, name, NULL);
+}
+
+static int queued(struct list_eraser *eraser, uint32_t at, const dom_call *call)
+{
+	const enum dom_status status = dom_call_status(call);
+
+	return status == DOM_OK || status == DOM_NOT_FOUND ? EXIT_OK : note_failure(eraser, at, LIST_FAILED, call);
+}
+
+static dom_call *start_wait(struct list_eraser *eraser, dom_bytes name)
+{
+	return client_wait_erasing(eraser->session.client, name, &eraser->waiting);
+}
+
+static int deleted(struct list_eraser *eraser, uint32_t at, const dom_call *call)
+{
+	const enum dom_status status = dom_call_status(call);
+
+	return status == DOM_OK || status == DOM_NOT_FOUND ? EXIT_OK : note_failure(eraser, at, LIST_INCOMPLETE, call);
+}
+
+static dom_call *start_receipt(struct list_eraser *eraser, dom_bytes name)
+{
+	return dom_subject_receipt(eraser->session.client, name, NULL, &eraser->waiting);
+}
+
+/* An incomplete receipt is not stored. The summary has its reason, and every file in DIR is then a proof. */
+static int store_receipt(struct list_eraser *eraser, uint32_t at, const dom_call *call)
+{
+	const dom_bytes text = dom_call_receipt(call);
+	char path[PATH_MAX];
+	json_t *receipt = dom_call_status(call) == DOM_OK ? json_loadb(text.data, text.size, 0, NULL) : NULL;
+
+	if (!json_is_true(json_object_get(receipt, "complete"))) {
+		json_decref(receipt);
+		return note_failure(eraser, at, LIST_INCOMPLETE, call);
+	}
+	list_receipt_path(&eraser->run, at, 0, path);
+	FILE *file = whole_file_open(path);
+	int error = errno;
+
+	if (file != NULL) {
+		(void)fwrite(text.data, 1, text.size, file);
+		error = whole_file_commit(file);
+	}
+	if (error == 0)
+		(void)list_run_set_complete(&eraser->run, at, receipt);
+	json_decref(receipt);
+	return error == 0 ? EXIT_OK : cannot_write(eraser, path, error);
+}
+
+/* --- waves --- */
+
+static int run_step(struct list_eraser *eraser, const struct step *step, const uint32_t wave[], uint32_t count)
+{
+	dom_call *calls[WAVE_MAX] = { NULL };
+	int code = EXIT_OK;
+
+	for (uint32_t i = 0; i < count; i++) {
+		const struct list_entry *entry = &eraser->run.entries[wave[i]];
+		const char *name = eraser->run.list.names[wave[i]].text;
+
+		if (entry->result != LIST_PENDING || (step->needs_receipt && !entry->has_receipt))
+			continue;
+		calls[i] = step->start(eraser, (dom_bytes){ name, strlen(name) });
+		if (calls[i] == NULL)
+			abort();
+	}
+	for (uint32_t i = 0; i < count; i++) {
+		if (calls[i] != NULL && code == EXIT_OK) {
+			(void)!dom_call_wait(calls[i]);
+			code = step->end(eraser, wave[i], calls[i]);
+		}
+		dom_call_free(calls[i]);
+	}
+	return code;
+}
+
+/* Takes each wave of pending subjects through the steps, which end with a zeroed one. */
+static int run_waves(struct list_eraser *eraser, const char *unit, const struct step steps[])
+{
+	struct list_run *run = &eraser->run;
+	int code = EXIT_OK;
+
+	progress_end(&run->progress);
+	progress_start(&run->progress, run->invocation, unit);
+	for (uint32_t next = 0; code == EXIT_OK && next < run->list.count;) {
+		uint32_t wave[WAVE_MAX], count = 0;
+
+		for (; next < run->list.count && count < eraser->wave_size; next++)
+			if (run->entries[next].result == LIST_PENDING)
+				wave[count++] = next;
+		for (const struct step *step = steps; code == EXIT_OK && step->start != NULL; step++)
+			code = run_step(eraser, step, wave, count);
+		progress_show(&run->progress, next);
+	}
+	return code;
+}
+
+/* --- the command --- */
+
+/* A key of a subject is refused, so that a list of keys cannot erase their subjects. */
+static int check_bindings(struct list_eraser *eraser)
+{
+	struct name_list *list = &eraser->run.list;
+	uint8_t memory[KEY_SIZE_MAX];
+	struct subject subject;
+
+	for (const struct listed_name *at = list->names; at < list->names + list->count; at++) {
+		const struct bytes name = bytes_text(at->text);
+		const enum subject_match match = subject_of_key(eraser->session.map, name, &subject);
+
+		if (match == SUBJECT_KEY_OUTSIDE)
+			name_list_refuse(list, at, "is under no subject binding; include the prefix, as in cust/42");
+		else if (match != SUBJECT_KEY_USER)
+			name_list_refuse(list, at, "lacks the subject's identifier");
+		else if (subject_name(subject.binding, name, memory).size != name.size)
+			name_list_refuse(list, at, "is a key of a subject; name the subject itself");
+	}
+	return list_run_check_names(&eraser->run, failure);
+}
+
+/* An interrupted command must not leave the summary of an earlier one. */
+static int open_directory(struct list_eraser *eraser)
+{
+	const char *directory = eraser->run.invocation->arguments[1];
+	int error = durable_make_directory(directory, 0700);
+	char path[PATH_MAX];
+
+	list_summary_path(&eraser->run, path);
+	if (error == 0 && (access(directory, R_OK | W_OK | X_OK) != 0 || (unlink(path) != 0 && errno != ENOENT)))
+		error = errno;
+	for (uint32_t i = 0; i < eraser->run.list.count; i++) {
+		list_receipt_path(&eraser->run, i, 0, path);
+		eraser->run.entries[i].has_receipt = access(path, F_OK) == 0;
+	}
+	return error == 0 ? EXIT_OK : cannot_write(eraser, directory, error);
+}
+
+static int erase_all(struct list_eraser *eraser)
+{
+	static const struct step deleting[] = { { true, start_look_up, resume }, { false, start_erase, queued },
+		{ false, start_wait, deleted }, { 0 } };
+	static const struct step proving[] = { { false, start_receipt, store_receipt }, { 0 } };
+	int code = open_directory(eraser);
+
+	if (code == EXIT_OK)
+		code = run_waves(eraser, "deletions", deleting);
+	if (code == EXIT_OK)
+		code = run_waves(eraser, "receipts", proving);
+	return code == EXIT_OK ? list_run_write_summary(&eraser->run) : code;
+}
+
+static int connect_to_cluster(struct list_eraser *eraser)
+{
+	const struct invocation *invocation = eraser->run.invocation;
+	const int code = session_open_with_map(&eraser->session, invocation, AS_CLIENT);
+
+	if (code != EXIT_OK)
+		return code;
+	if (!map_feature(eraser->session.map, FEATURE_ERASE_FOUND))
+		return fail(invocation, error_code_of(DOM_CONFLICT, true), failure,
+			"upgrade all nodes, then run `domctl cluster upgrade finalize`",
+			"erasing a list needs feature level 5");
+	const uint32_t fitting = CALLS_MAX / (eraser->session.map->node_count + 3);
+
+	eraser->wave_size = fitting < WAVE_MAX ? fitting : WAVE_MAX;
+	eraser->waiting.timeout_ms = erase_timeout_ms(invocation);
+	eraser->run.cluster = json_string(session_cluster(&eraser->session));
+	return EXIT_OK;
+}
+
+int run_subject_erase_list(const struct invocation *invocation)
+{
+	static const struct step previewing[] = { { false, start_look_up, preview }, { 0 } };
+	struct list_eraser eraser = { .waiting = DOM_OPTIONS };
+	int code = list_run_begin(&eraser.run, invocation, failure);
+
+	if (code == EXIT_OK)
+		code = connect_to_cluster(&eraser);
+	if (code == EXIT_OK)
+		code = check_bindings(&eraser);
+	if (code == EXIT_OK)
+		code = invocation->dry_run ? run_waves(&eraser, "subjects", previewing) : erase_all(&eraser);
+	if (code == EXIT_OK)
+		code = list_run_report(&eraser.run);
+	session_close(&eraser.session);
+	list_run_end(&eraser.run);
+	return code;
+}
