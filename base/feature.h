@@ -95,6 +95,7 @@ enum feature {
 	FEATURE_UNFILLED = 5,		/* a policy does not serve until `cluster restore` has filled it */
 	FEATURE_ERASE_RIGHT = 5,	/* the access table can require a right to erase */
 	FEATURE_ERASE_FOUND = 5,	/* a receipt says whether the name was found */
+	FEATURE_HOLDS = 5,		/* subjects have legal holds */
 	/* The next one: what is new with it, and FEATURE_NEWEST moves. */
 	FEATURE_NEWEST = FEATURE_COPY_CHECK,
 };

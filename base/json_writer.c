@@ -31,7 +31,9 @@ static void put_escape(struct json_writer *json, uint8_t byte)
 {
 	char numeric[] = "\\u00NN";
 
-	if (byte > 127 && json->escapes != JSON_ESCAPES_BYTES) {
+	if (byte > 127 && json->escapes == JSON_ESCAPES_UTF8) {
+		put_bytes(json, bytes_of(&byte, 1));
+	} else if (byte > 127 && json->escapes != JSON_ESCAPES_BYTES) {
 		put(json, "?");
 	} else if (byte >= ' ' && json->escapes == JSON_ESCAPES_SHORT) {
 		put(json, byte == '"' ? "\\\"" : "\\\\");

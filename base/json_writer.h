@@ -1,5 +1,5 @@
-/* Writes JSON into a struct text, with the commas, quotes and escapes. The output is always ASCII. It serves the node
- * and the client library, which need no tree and must not link a JSON library. Not pure; one thread per writer.
+/* Writes JSON into a struct text, with the commas, quotes and escapes. The output is ASCII by default. It serves the
+ *node and the client library, which need no tree and must not link a JSON library. Not pure; one thread per writer.
  *
  * A value has a name inside an object, and NULL for a name anywhere else:
  *
@@ -22,6 +22,7 @@ enum json_escapes {
 	JSON_ESCAPES_SHORT,   /* \" and \\. Bytes above 127 become '?', because they need not be UTF-8. */
 	JSON_ESCAPES_NUMERIC, /* The same, but \u0022 and \u005c. */
 	JSON_ESCAPES_BYTES,   /* \u00NN for these two and for all bytes above 126, so that no byte is lost. */
+	JSON_ESCAPES_UTF8,    /* \u0022 and \u005c. Bytes above 127 stay, so the caller must know them to be UTF-8. */
 };
 
 struct json_writer {

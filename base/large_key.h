@@ -18,6 +18,7 @@ enum large_row {
 	LARGE_ROW_LEASE,
 	LARGE_ROW_CHUNK,
 	LARGE_ROW_ALIAS, /* Level 3: an alias of the subject that the owner names. See wire/alias.h. */
+	LARGE_ROW_HOLD,	 /* Level 5: the legal holds of the subject that the owner names. See wire/hold.h. */
 	LARGE_ROW_END,	 /* No row has this type; its key sorts after all rows of the owner. */
 };
 

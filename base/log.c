@@ -89,32 +89,6 @@ static void add_time(struct text *out)
 	}
 }
 
-/* The size of the well-formed UTF-8 character of two to four bytes at `at` (no surrogates, no overlong forms, nothing
- * above U+10FFFF); 0 when there is none. A NUL ends the text and is no continuation byte. */
-static size_t utf8_size(const uint8_t *at)
-{
-	uint8_t low = 0x80, high = 0xbf;
-	size_t size = 0;
-	if (at[0] >= 0xc2 && at[0] <= 0xdf)
-		size = 2;
-	else if (at[0] >= 0xe0 && at[0] <= 0xef)
-		size = 3;
-	else if (at[0] >= 0xf0 && at[0] <= 0xf4)
-		size = 4;
-	if (at[0] == 0xe0)
-		low = 0xa0;
-	else if (at[0] == 0xed)
-		high = 0x9f;
-	else if (at[0] == 0xf0)
-		low = 0x90;
-	else if (at[0] == 0xf4)
-		high = 0x8f;
-	for (size_t i = 1; i < size; i++, low = 0x80, high = 0xbf)
-		if (at[i] < low || at[i] > high)
-			return 0;
-	return size;
-}
-
 /* One character of `at` into out, escaped so that both a JSON string and a quoted logfmt value may hold it; gives how
  * many bytes it took. Bytes that are no UTF-8 become U+FFFD in JSON and \xNN in logfmt. */
 static size_t add_character(struct text *out, const uint8_t *at, bool json)
@@ -129,8 +103,8 @@ static size_t add_character(struct text *out, const uint8_t *at, bool json)
 		text_add(out, "\\n");
 	} else if (at[0] >= 0x20 && at[0] < 0x7f) {
 		text_add_bytes(out, bytes_of(at, 1));
-	} else if (at[0] >= 0x80 && utf8_size(at) > 0) {
-		took = utf8_size(at);
+	} else if (at[0] >= 0x80 && text_utf8_size(at) > 0) {
+		took = text_utf8_size(at);
 		text_add_bytes(out, bytes_of(at, took));
 	} else if (!json) {
 		text_add_bytes(out, bytes_of(escaped, 4));

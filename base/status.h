@@ -29,6 +29,7 @@
 	X(ACCESS_DENIED, 19, "access denied", false, false)                                                            \
 	X(REPLACED, 20, "another consumer has taken over the feed", false, false)                                      \
 	X(OUT_OF_BOUNDS, 21, "the result would be out of bounds", false, false)                                        \
+	X(HELD, 22, "a legal hold forbids it", false, false)                                                           \
 	/* below: inside the product; never reaches a client as a final answer */                                      \
 	X(NOT_LEADER, 40, "this replica is not the leader", true, false)                                               \
 	X(STALE_MAP, 41, "the cluster map is out of date", true, false)                                                \

@@ -249,3 +249,27 @@ const char *text_nearest(const char *word, const char *const candidates[], size_
 	}
 	return nearest;
 }
+
+size_t text_utf8_size(const uint8_t *at)
+{
+	uint8_t low = 0x80, high = 0xbf;
+	size_t size = 0;
+	if (at[0] >= 0xc2 && at[0] <= 0xdf)
+		size = 2;
+	else if (at[0] >= 0xe0 && at[0] <= 0xef)
+		size = 3;
+	else if (at[0] >= 0xf0 && at[0] <= 0xf4)
+		size = 4;
+	if (at[0] == 0xe0)
+		low = 0xa0;
+	else if (at[0] == 0xed)
+		high = 0x9f;
+	else if (at[0] == 0xf0)
+		low = 0x90;
+	else if (at[0] == 0xf4)
+		high = 0x8f;
+	for (size_t i = 1; i < size; i++, low = 0x80, high = 0xbf)
+		if (at[i] < low || at[i] > high)
+			return 0;
+	return size;
+}

@@ -30,6 +30,8 @@ static inline bool text_full(const struct text *text)	/* the next byte would be 
 
 /* These give the length written without the NUL; out is always ended with one. Encoders write nothing, and give 0,
  * when the whole does not fit; text_escape writes as many whole characters as fit. capacity > 0. */
+/* The size of the multibyte UTF-8 character at `at` in a string that ends with a NUL; 0 if it is malformed. */
+size_t text_utf8_size(const uint8_t *at);
 size_t text_escape(char *out, size_t capacity, struct bytes bytes); /* \xNN for all but printable ASCII; \\ for \ */
 size_t hex_encode(char *out, size_t capacity, struct bytes bytes);
 size_t base64_encode(char *out, size_t capacity, struct bytes bytes);

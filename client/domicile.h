@@ -49,7 +49,8 @@ enum dom_status {
 	DOM_CANCELLED = 18,	/* Nothing happened. */
 	DOM_ACCESS_DENIED = 19, /* Access control is on, and this client lacks the right; the message names it. */
 	DOM_REPLACED = 20,	/* A newer consumer has opened the feed. */
-	DOM_OUT_OF_BOUNDS = 21	/* An addition would have passed a bound, so nothing was changed. */
+	DOM_OUT_OF_BOUNDS = 21, /* An addition would have passed a bound, so nothing was changed. */
+	DOM_HELD = 22 /* A legal hold preserves the key, so nothing was written. From an erasure: it is deferred. */
 };
 
 /* How fresh a read must be. All are answered by the nearest replica that the policy allows, if it can. */
@@ -357,6 +358,18 @@ DOM_MUST dom_call *dom_subject_list(dom_client *client, const dom_range *range, 
  * pause of 30 s or a move. DOM_ACCESS_DENIED unless every key may be read. Needs feature level 3. */
 DOM_MUST dom_call *dom_subject_export(
 	dom_client *client, dom_bytes subject, dom_bytes cursor, const dom_options *options);
+/* Legal holds need feature level 5. While a subject has one, erasing it, or a key or prefix of it, ends with DOM_HELD
+ * and no receipt; the cluster runs that erasure when the last hold has ended. With DOM_HOLD_PRESERVE, the subject's
+ * keys also cannot be overwritten, deleted or expired. `reason` is one line of at most 512 bytes of UTF-8. `until_ms`
+ * is the Unix time at which the hold ends, or 0. dom_call_version is the hold's ID, and repeating the call gives the
+ * same. DOM_CONFLICT: the subject is already being erased. */
+#define DOM_HOLD_PRESERVE 1U
+DOM_MUST dom_call *dom_subject_hold(dom_client *client, dom_bytes subject, const char *reason, unsigned flags,
+	int64_t until_ms, const dom_options *options);
+/* DOM_NOT_FOUND: the subject has no hold with this ID. */
+DOM_MUST dom_call *dom_subject_release(dom_client *client, dom_bytes subject, uint64_t id, const dom_options *options);
+/* Row 0's value is a JSON object with the arrays `holds` and `deferred_erasures`, also for a subject without a home. */
+DOM_MUST dom_call *dom_subject_holds(dom_client *client, dom_bytes subject, const dom_options *options);
 DOM_API const char *dom_subject_state_name(enum dom_subject_state state); /* "settled", "moving" and so on. */
 DOM_API const char *dom_call_home(const dom_call *call, size_t row);	  /* A policy's name; "" if there is none. */
 DOM_API const char *dom_call_destination(const dom_call *call);		  /* Of a move in progress; otherwise "". */

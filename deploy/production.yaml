@@ -65,9 +65,9 @@ access:
       grants:
         "": [read, write]
         "cust/": [read, write, home, erase] # It may erase a customer, but nothing else.
-    client:dpo: # The data protection officer, who may also erase keys and prefixes.
+    client:dpo: # The data protection officer, who may also erase keys and prefixes, and place legal holds.
       grants:
-        "": [read, write, home, erase]
+        "": [read, write, home, erase, hold]
 
 # The secrets of HTTP tokens and Redis users. `cluster prepare` creates missing files in secrets/.
 credentials:

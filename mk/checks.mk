@@ -129,7 +129,7 @@ check-layers:
 
 # The pure objects: all of policy/ and replication/, and what of base/ and wire/ they may call.
 PURE_SOURCES := $(SRC_policy) $(SRC_replication) $(addprefix base/,status.c hash.c hash_index.c hash_slots.c feed_key.c large_key.c aes.c sha256.c pack.c codec.c prng.c heap.c text.c units.c needles.c search.c feature.c) \
-	$(wildcard wire/message*.c wire/command*.c wire/copy_check*.c wire/txn*.c wire/codec*.c) wire/compact.c wire/feed_row.c wire/large.c wire/request_kind.c
+	$(wildcard wire/message*.c wire/command*.c wire/copy_check*.c wire/txn*.c wire/codec*.c) wire/compact.c wire/feed_row.c wire/hold.c wire/large.c wire/request_kind.c
 check-purity: $(call objects,$(PURE_SOURCES))
 	$(Q)tests/checks/purity $^
 

@@ -30,7 +30,8 @@ enum request_rights {
 	RIGHTS_READ_PREFIX,
 	RIGHTS_READ_SUBJECT,
 	RIGHTS_HOME_OF_SUBJECT,
-	RIGHTS_UPDATE_KEY, /* Both read and write. The caller's place must be in read_from too. */
+	RIGHTS_UPDATE_KEY,   /* Both read and write. The caller's place must be in read_from too. */
+	RIGHTS_OF_HOLD_EDIT, /* The hold right on the subject; to defer an erasure, the right to erase the name. */
 };
 
 enum request_trait {
@@ -103,7 +104,11 @@ struct request_info {
 	/* `value` is a struct addition (wire/command_add.h). The reply's row has the masked sum as a u64. CONFLICT: \
 	 * the row has the masked current value, or there is none because the value is not an integer. */ \
 	X(OPERATION_ADD, 16, .scope = REQUEST_ON_KEY, .rights = RIGHTS_UPDATE_KEY, .metric = "add", \
-		.command = COMMAND_ADD, .feature = FEATURE_ADD, .traits = REQUEST_MAY_CONFLICT)
+		.command = COMMAND_ADD, .feature = FEATURE_ADD, .traits = REQUEST_MAY_CONFLICT) \
+	/* `value` is a struct hold_edit (wire/hold.h). It may be repeated, so the node keeps no session record. The \
+	 * reply's version is the ID of a placed hold. CONFLICT: the subject is being erased. */ \
+	X(OPERATION_HOLD, 17, .scope = REQUEST_ON_SUBJECT, .rights = RIGHTS_OF_HOLD_EDIT, .command = COMMAND_TXN, \
+		.feature = FEATURE_HOLDS, .traits = REQUEST_MAY_MISS | REQUEST_MAY_CONFLICT | REQUEST_LEADER_ONLY)
 /* clang-format on */
 
 enum operation {

@@ -137,7 +137,8 @@ static enum status check(struct bytes parts, bool copy, bool large)
 			return STATUS_INVALID;
 		if (key_is_feed_row(part.key))
 			return STATUS_INVALID;
-		if (!large && (part.large || (key_is_internal(part.key) && large_row_of(part.key) != LARGE_ROW_ALIAS)))
+		if (!large && (part.large || (key_is_internal(part.key) && large_row_of(part.key) != LARGE_ROW_ALIAS &&
+						     large_row_of(part.key) != LARGE_ROW_HOLD)))
 			return STATUS_INVALID;
 		if (!txn_sum_add(&sum, &part))
 			return STATUS_TOO_LARGE;

@@ -10,6 +10,7 @@
 #include "client/erasure/uploads.h"
 #include "client/erasure/purge.h"
 #include "client/scan/scan.h"
+#include "client/subject/hold.h"
 #include "client/subject/subject.h"
 #include "client/unavailable.h"
 #include "policy/erasure/scope.h"
@@ -30,6 +31,7 @@ enum erase_phase {
 	ERASE_SCANNING,
 	ERASE_DELETING,
 	ERASE_UPLOADS,
+	ERASE_DEFERRING,
 	ERASE_LOCATING,
 	ERASE_AWAITING_MOVE,
 	ERASE_PURGING
@@ -283,12 +285,47 @@ static bool is_not_restored(const dom_call *child)
 	return child->status == DOM_QUORUM_UNAVAILABLE && awaited_home_is_cause(child->message);
 }
 
+/* A request has met a legal hold. */
+static void start_deferring(struct dom_call *call, struct erase *erase)
+{
+	const dom_options options = request_options(call, true);
+
+	for (uint32_t slot = 0; slot <= SLOT_MAIN; slot++)
+		composite_drop(call, slot);
+	erase->phase = ERASE_DEFERRING;
+	(void)!composite_adopt(call, SLOT_MAIN,
+		client_defer_erasure(call->client, public_key(call), (erase->flags & DOM_ERASE_PREFIX) != 0, &options));
+}
+
+/* Unless the home has noted the erasure, the hold was released meanwhile. */
+static void deferred(struct dom_call *call, struct erase *erase)
+{
+	const dom_call *request = erase->composite.children[SLOT_MAIN];
+
+	if (request->status != DOM_OK && request->status != DOM_NOT_FOUND) {
+		call->refused_by_node = request->refused_by_node;
+		fail(call, erase, request->status, request->message);
+		return;
+	}
+	composite_drop(call, SLOT_MAIN);
+	erase->phase = ERASE_STARTING;
+	if (client_now() >= erase->composite.deadline_ns)
+		fail(call, erase, DOM_TIMED_OUT,
+			"a replica has not seen the release of a hold yet; repeat the erasure");
+	else
+		composite_wake_at(call, client_now());
+}
+
 static void scanned(struct dom_call *call, struct erase *erase)
 {
 	const dom_call *page = erase->composite.children[SLOT_MAIN];
 
 	if (is_not_restored(page)) {
 		await_move(call, erase);
+		return;
+	}
+	if (page->status == DOM_HELD) {
+		start_deferring(call, erase);
 		return;
 	}
 	if (page->status != DOM_OK) {
@@ -344,6 +381,10 @@ static void deleted(struct dom_call *call, struct erase *erase)
 			call->effect = EFFECT_POSSIBLE;
 	}
 	for (uint32_t i = 0; i < count; i++) {
+		if (children[i]->status == DOM_HELD) {
+			start_deferring(call, erase);
+			return;
+		}
 		if (children[i]->status != DOM_OK && children[i]->status != DOM_NOT_FOUND &&
 			!is_not_restored(children[i])) {
 			call->refused_by_node = children[i]->refused_by_node;
@@ -438,6 +479,8 @@ static void step(struct dom_call *call)
 	}
 	if (erase->phase == ERASE_PURGING)
 		purged(call, erase);
+	else if (erase->phase == ERASE_DEFERRING)
+		deferred(call, erase);
 	else if (erase->phase == ERASE_LOCATING || erase->phase == ERASE_AWAITING_MOVE)
 		move_ended(call, erase);
 	else if (spans_subjects(call, erase))

@@ -583,6 +583,7 @@ static bool certainly_nothing(uint32_t status)
 	case STATUS_NO_MEMORY:
 	case STATUS_NOT_HOME:
 	case STATUS_REPLACED:
+	case STATUS_HELD:
 		return true;
 	default:
 		return false;
@@ -708,6 +709,7 @@ static struct operation_action refusal(
 	case STATUS_TOO_LARGE:
 	case STATUS_INVALID:
 	case STATUS_REPLACED:
+	case STATUS_HELD:
 		set_text(operation, reply->detail);
 		return fail(operation, (enum status)reply->status, now_ns);
 	case STATUS_DENIED:

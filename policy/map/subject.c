@@ -4,10 +4,9 @@
 #include <assert.h>
 #include <string.h>
 
-#include "base/large_key.h"
 #include "base/pack.h"
 
-enum { ROW_SUFFIX_SIZE = 2 + 16 };
+enum { ROW_SUFFIX_SIZE = 2 + 16, SHAPE_KIND = 512 /* A shape is `subject` times this, plus the size of the prefix. */ };
 
 static struct bytes after_prefix(const struct map_binding *binding, struct bytes key)
 {
@@ -144,6 +143,34 @@ enum subject_row subject_row_of(const struct map_binding *binding, struct bytes 
 {
 	assert(key.size == (size_t)binding->prefix_size + ROW_SUFFIX_SIZE);
 	return (enum subject_row)((const uint8_t *)key.data)[binding->prefix_size + 1];
+}
+
+uint16_t subject_shape_of(const struct map_binding *binding)
+{
+	return (uint16_t)(binding->subject * SHAPE_KIND + binding->prefix_size);
+}
+
+uint16_t subject_shape_of_hold_key(struct bytes key)
+{
+	struct large_key row;
+	const bool valid = large_key_decode(key, &row) && row.row == LARGE_ROW_HOLD && row.upload >= SHAPE_KIND &&
+			   row.upload / SHAPE_KIND <= SUBJECT_BY_KEY && row.upload % SHAPE_KIND <= BINDING_PREFIX_MAX;
+
+	return valid ? (uint16_t)row.upload : 0;
+}
+
+struct bytes subject_hold_key(uint16_t shape, struct bytes key, uint8_t out[LARGE_KEY_SIZE])
+{
+	struct map_binding binding = { .subject = (uint8_t)(shape / SHAPE_KIND), .prefix_size = shape % SHAPE_KIND };
+	uint8_t name[LARGE_OWNER_MAX];
+
+	key = key_owner(key);
+	if (key.size <= binding.prefix_size || key.size > LARGE_OWNER_MAX ||
+		identifier(&binding, after_prefix(&binding, key)).size == 0)
+		return bytes_of(NULL, 0);
+	memcpy(binding.prefix, key.data, binding.prefix_size);
+	return large_key_encode(
+		&(struct large_key){ subject_name(&binding, key, name), LARGE_ROW_HOLD, shape, 0 }, out);
 }
 
 bool subject_may_live_in(const struct map_binding *binding, uint64_t policy)

@@ -3,6 +3,7 @@
 #ifndef DOMICILE_POLICY_SUBJECT_H
 #define DOMICILE_POLICY_SUBJECT_H
 
+#include "base/large_key.h"
 #include "policy/map/map.h"
 
 /* The byte after 0xFF in a reserved key. */
@@ -54,6 +55,14 @@ bool subject_of_prefix(const struct cluster_map *map, struct bytes prefix, struc
 struct bytes subject_row_key(const struct subject *subject, enum subject_row row, uint8_t out[SUBJECT_ROW_KEY_MAX]);
 /* The type of a SUBJECT_KEY_RESERVED key. */
 enum subject_row subject_row_of(const struct map_binding *binding, struct bytes key);
+
+/* Level 5. A binding's *shape* is its `subject` and the size of its prefix, which suffice to find a key's subject
+ * without the map. A subject's hold row (wire/hold.h) is an internal row of its name, and its key has the shape. */
+enum { SUBJECT_SHAPES_MAX = SUBJECT_BY_KEY * (BINDING_PREFIX_MAX + 1) };
+uint16_t subject_shape_of(const struct map_binding *binding);
+uint16_t subject_shape_of_hold_key(struct bytes key); /* 0 if it is not the key of a hold row. */
+/* The key of the hold row for the subject of `key`. Empty if the key names no subject under this shape. */
+struct bytes subject_hold_key(uint16_t shape, struct bytes key, uint8_t out[LARGE_KEY_SIZE]);
 
 /* Whether the policy is in the binding's `among`. */
 bool subject_may_live_in(const struct map_binding *binding, uint64_t policy);

@@ -252,8 +252,9 @@ enum status old_client_send(struct connection *connection, uint8_t level, const 
 						  "read; upgrade domctl or libdomicile");
 		return connection_send(connection, &refusal);
 	}
-	if (level != 0 && level < FEATURE_ACCESS && message->kind == MESSAGE_REPLY &&
-		message->reply.status == STATUS_ACCESS_DENIED) {
+	if (level != 0 && message->kind == MESSAGE_REPLY &&
+		((level < FEATURE_ACCESS && message->reply.status == STATUS_ACCESS_DENIED) ||
+			(level < FEATURE_HOLDS && message->reply.status == STATUS_HELD))) {
 		struct message refusal = *message; /* The client would take an unknown status for a protocol error. */
 		refusal.reply.status = STATUS_RESIDENCY_REFUSED;
 		return connection_send(connection, &refusal);

@@ -292,7 +292,8 @@ static bool refuse_rights(struct http *http, struct visit *visit, uint8_t missin
 bool auth_allows_key(struct http *http, struct visit *visit, uint8_t rights, struct bytes key)
 {
 	const struct access_caller caller = caller_of(http, visit_visitor(visit));
-	const uint8_t missing = rights & (uint8_t) ~((rights & ACCESS_HOME) != 0 ? front_subject_rights(&caller, key)
+	const uint8_t missing =
+		rights & (uint8_t) ~((rights & (ACCESS_HOME | ACCESS_HOLD)) != 0 ? front_subject_rights(&caller, key)
 										 : access_rights(&caller, key));
 
 	return !front_enforces(&http->access) || missing == 0 || refuse_rights(http, visit, missing, key, false);

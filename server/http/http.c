@@ -108,6 +108,8 @@ static const struct route routes[] = {
 	{ HTTP_ALIASES_PATH, ROUTE_DATA, HTTP_GET | HTTP_PUT | HTTP_DELETE, aliases_serve,
 		{ .parameters = "subject", .fields = HOMES ",Dom-Read" } },
 	{ HTTP_ALIAS_LIST_PATH, ROUTE_DATA, HTTP_GET, aliases_serve, { .fields = "Dom-Read" } },
+	{ HTTP_HOLDS_PATH, ROUTE_DATA, HTTP_GET | HTTP_PUT | HTTP_DELETE, holds_serve,
+		{ .parameters = "reason,preserve,until_ms,id" } },
 	{ HTTP_SUBJECT_ACCESS_PATH, ROUTE_AUDIT, HTTP_GET, subject_access_serve, { .parameters = "days" } },
 	{ "/v1/receipt-check", ROUTE_VIEWER, HTTP_POST, receipt_serve, { .parameters = "name" } },
 	{ "/v1/security", ROUTE_VIEWER, HTTP_GET, security_serve, { 0 } },

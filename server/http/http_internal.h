@@ -120,6 +120,10 @@ void aliases_serve(struct http *http, struct visit *visit, const struct http_req
 json_t *aliases_listed(const dom_call *list, struct bytes subject); /* The rows of dom_alias_list() as items. */
 void aliases_refuse_taken(struct http *http, struct visit *visit, struct bytes alias);
 
+/* holds.c */
+#define HTTP_HOLDS_PATH "/v1/subject-holds/"
+void holds_serve(struct http *http, struct visit *visit, const struct http_request *request);
+
 /* subject_access.c */
 #define HTTP_SUBJECT_ACCESS_PATH "/v1/subject-access/"
 void subject_access_serve(struct http *http, struct visit *visit, const struct http_request *request);

@@ -143,6 +143,7 @@ static const struct outcome {
 		"see /v1/explain?key=KEY for the rule" },
 	{ DOM_POLICY_MISMATCH, 409, "DOM-P005", "the subject has another home", "name that home, or none" },
 	{ DOM_ACCESS_DENIED, 403, HTTP_DENIED_CODE, "access denied", HTTP_DENIED_FIX },
+	{ DOM_HELD, 423, "DOM-K009", "under a legal hold", "see the subject's holds" },
 	{ DOM_QUORUM_UNAVAILABLE, 503, "DOM-Q001", "no quorum; nothing was changed", "try again" },
 	{ DOM_UNKNOWN_OUTCOME, 504, "DOM-Q002",
 		"the outcome is unknown: the write may have been applied, or may be later",

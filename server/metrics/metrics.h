@@ -175,6 +175,10 @@ enum metric_kind { METRIC_GAUGE, METRIC_COUNTER, METRIC_HISTOGRAM, METRIC_INFO }
 	X(SUBJECT_JOBS_RETRIED, "subject_jobs_retried", COUNTER, "", "",                                               \
 		"Times that a subject job failed or was restarted on this node")                                       \
 	X(SUBJECT_JOBS_RUNNING, "subject_jobs_running", GAUGE, "", "", "Subject jobs that this node is working on")    \
+	X(HELD_SUBJECTS, "held_subjects", GAUGE, "", "policy",                                                         \
+		"Subjects under a legal hold in the shards that this node leads")                                      \
+	X(DEFERRED_ERASURES, "deferred_erasures", GAUGE, "", "policy",                                                 \
+		"Erasures that holds have deferred in the shards that this node leads")                                \
 	X(UPLOADS_COLLECTED, "uploads_collected", COUNTER, "", "reason",                                               \
 		"Uploads of large values whose chunks this node began to delete. reason: abandoned (never "            \
 		"committed), replaced (overwritten, deleted or expired), erased")                                      \
@@ -185,7 +189,7 @@ enum metric_kind { METRIC_GAUGE, METRIC_COUNTER, METRIC_HISTOGRAM, METRIC_INFO }
 	X(ACCESS_WOULD_DENY, "access_would_deny", COUNTER, "", "missing",                                              \
 		"Requests that were served only because access control is off. Counted from the first grant")          \
 	X(ACCESS_DENIED, "access_denied", COUNTER, "", "missing",                                                      \
-		"Requests refused by access control. missing: read, write, home, erase, role")                         \
+		"Requests refused by access control. missing: read, write, home, erase, hold, role")                   \
 	X(TXN_PIECES, "txn_pieces", COUNTER, "", "result",                                                             \
 		"Pieces of cross-shard transactions answered by this node. result: prepared, conflict, aborted, "      \
 		"read_lock")                                                                                           \

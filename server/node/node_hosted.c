@@ -206,6 +206,14 @@ static bool on_is_incoming(void *arg, struct driver *driver, struct bytes key)
 	       is_handed_over(map, shard, key);
 }
 
+static bool on_may_be_held(void *arg, struct bytes key)
+{
+	const struct map_binding *binding = map_binding_of(node_map_in_force(arg), key);
+
+	return binding != NULL && binding->subject != SUBJECT_NONE &&
+	       map_feature(node_map_in_force(arg), FEATURE_HOLDS);
+}
+
 static uint64_t on_map_epoch(void *arg)
 {
 	return node_map_in_force(arg)->epoch;
@@ -312,6 +320,7 @@ const struct driver_owner hosted_callbacks = {
 	.fenced = on_fenced,
 	.decided = on_decided,
 	.is_incoming = on_is_incoming,
+	.may_be_held = on_may_be_held,
 	.map_epoch = on_map_epoch,
 	.has_copied = on_has_copied,
 	.has_feature = has_feature,

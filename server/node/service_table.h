@@ -68,7 +68,8 @@
 	SERVICE(capture_history, struct capture_histories)                                                             \
 	SERVICE(links, struct links)                                                                                   \
 	SERVICE(admission, struct admission)                                                                           \
-	SERVICE(finalization, struct finalization_reports)
+	SERVICE(finalization, struct finalization_reports)                                                             \
+	SERVICE(hold_keepers, void)
 
 /* STATE(service, type, member of struct hosted), for the services that keep state for each replica. */
 #define REPLICA_STATES(STATE)                                                                                          \
@@ -94,6 +95,7 @@
 	STATE(cluster_check, struct check_session, checks)                                                             \
 	STATE(feeds, struct shard_feeds, feeds)                                                                        \
 	STATE(copy_checks, struct check_replica, copy_check)                                                           \
-	STATE(admission, struct shard_admission, admission)
+	STATE(admission, struct shard_admission, admission)                                                            \
+	STATE(hold_keepers, struct hold_keeper, hold_keeper)
 
 #endif

@@ -288,7 +288,7 @@ static void fail_steps(struct line *line, uint32_t count, const char *error)
 bool is_of_one(enum dom_status status)
 {
 	return status == DOM_RESIDENCY_REFUSED || status == DOM_POLICY_MISMATCH || status == DOM_TOO_LARGE ||
-	       status == DOM_INVALID || status == DOM_ACCESS_DENIED;
+	       status == DOM_INVALID || status == DOM_ACCESS_DENIED || status == DOM_HELD;
 }
 
 /* The store refused what the first `count` steps need. */

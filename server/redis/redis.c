@@ -48,6 +48,8 @@ static const char *code_of(enum dom_status status)
 		return "RESIDENCY ";
 	case DOM_ACCESS_DENIED:
 		return "NOPERM ";
+	case DOM_HELD:
+		return "HELD ";
 	case DOM_QUORUM_UNAVAILABLE:
 	case DOM_CANNOT_CONNECT:
 	case DOM_TIMED_OUT:

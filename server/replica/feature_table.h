@@ -30,7 +30,8 @@
 	FEATURE(prefetch, struct prefetch)                                                                             \
 	FEATURE(sums, struct sums)                                                                                     \
 	FEATURE(records, struct shard_records)                                                                         \
-	FEATURE(copy_check, struct copy_check)
+	FEATURE(copy_check, struct copy_check)                                                                         \
+	FEATURE(holds, struct holds)
 
 /* HANDLER(kind, function) for the commands that the core does not apply itself. See change_fn in apply.h. */
 #define FEATURE_COMMANDS(HANDLER)                                                                                      \
@@ -58,6 +59,10 @@ FEATURE_COMMANDS(FEATURE_COMMAND_DECLARE)
 enum status copy_check_apply_to_meta(struct driver *driver, struct bytes encoded) MUST;
 enum status copy_check_load(struct driver *driver) MUST;
 void copy_check_store(const struct driver *driver, struct engine_batch *batch);
+
+/* Whether a legal hold keeps the key from expiring, at this entry or, if `change` is NULL, in the applied state. */
+enum status holds_preserve(
+	struct driver *driver, const struct change_record *change, struct bytes key, bool *preserved) MUST;
 
 /* The tokens of features' own proposals. Their outcomes go to on_decided, and not to the owner. */
 #define TOKEN_EXPIRE	   UINT64_MAX
@@ -131,20 +136,20 @@ HOOKS(on_applied, void, (struct driver *),
 HOOKS(command_checks, enum status, (struct driver *, struct change_record *),
 	feed_check_command, move_check_command);
 HOOKS(write_checks, enum status, (struct driver *, struct change_record *),
-	intents_check_write, guard_apply);
+	intents_check_write, guard_apply, holds_check_write);
 /* The handler of a COMMAND_TXN that is a step of a transaction across shards. */
 HOOKS(txn_step_handlers, enum status, (struct driver *, struct change_record *),
 	intents_apply_step);
 HOOKS(on_row_writing, void, (struct driver *, struct change_record *, const struct row_change *),
 	expire_row_replaced, obsolete_row_writing, alias_row_writing);
 HOOKS(on_row_written, void, (struct driver *, struct change_record *, const struct row_change *),
-	expire_row_written, markers_row_changed, uploads_row_written, feed_capture_row);
+	expire_row_written, markers_row_changed, uploads_row_written, feed_capture_row, holds_row_changed);
 /* The key's value has expired, and is about to be deleted. */
 HOOKS(on_row_expiring, void, (struct driver *, struct change_record *, struct bytes key),
 	feed_capture_expiry);
 HOOKS(on_row_deleted, void, (struct driver *, struct change_record *, const struct row_change *),
 	deletion_stamps_note, expire_row_replaced, markers_row_changed, sweeps_row_deleted, uploads_row_deleted,
-	feed_capture_row);
+	feed_capture_row, holds_row_changed);
 /* Each gets the finished record of every entry, whatever its outcome, and may add rows to its batch. */
 HOOKS(change_consumers, enum status, (struct driver *, const struct change_record *),
 	archive_consume, obsolete_consume, effects_consume, feed_capture_consume, records_consume);

@@ -76,6 +76,8 @@ struct driver_owner {
 	/* Whether the key's row is a copy from a move that has not switched yet, or is being handed over. May be NULL.
 	 */
 	bool (*is_incoming)(void *arg, struct driver *driver, struct bytes key);
+	/* Whether the key is a subject's, in a cluster that supports legal holds. May be NULL. */
+	bool (*may_be_held)(void *arg, struct bytes key);
 	/* The epoch of the map in force, which an EXPIRE records for watches. May be NULL. */
 	uint64_t (*map_epoch)(void *arg);
 	/* Whether this move has ended or copied all its keys, and so reads no more log. NULL: never. */

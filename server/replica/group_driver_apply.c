@@ -112,8 +112,12 @@ static bool expire_found(struct key_state state, const struct change_record *cha
 enum status apply_find_unexpired(
 	struct driver *driver, struct change_record *change, struct bytes key, struct key_state *state)
 {
-	const enum status status = apply_find(driver, change, key, state);
-	if (status == STATUS_OK && expire_found(*state, change)) {
+	bool preserved;
+	enum status status = apply_find(driver, change, key, state);
+	if (status != STATUS_OK || !expire_found(*state, change))
+		return status;
+	status = holds_preserve(driver, change, key, &preserved);
+	if (status == STATUS_OK && !preserved) {
 		apply_expire(driver, change, key, *state);
 		*state = (struct key_state){ 0 };
 	}
@@ -573,8 +577,8 @@ void driver_answer(struct driver *driver, uint64_t index, uint64_t term, const s
 	struct driver_outcome told = *outcome;
 	told.times = &times;
 	/* A fence says that this copy happened nowhere; another one may come when the fence is gone. */
-	if (waiter->doubtful &&
-		(told.status == STATUS_STALE_MAP || told.status == STATUS_NOT_HOME || told.status == STATUS_LOCKED))
+	if (waiter->doubtful && (told.status == STATUS_STALE_MAP || told.status == STATUS_NOT_HOME ||
+					told.status == STATUS_LOCKED || told.status == STATUS_HELD))
 		told.status = STATUS_UNKNOWN_OUTCOME;
 	waiters_pop_first(&driver->waiters);
 	driver_tell(driver, token, &told);

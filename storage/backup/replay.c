@@ -1,5 +1,6 @@
 /* See replay.h. A base row counts as stamped with the start of its piece, so any loaded change or clear overrides it.
- * Markers sort after their subjects' keys, so a first pass over the base copies them into the scratch store. */
+ * Markers sort after their subjects' keys, so a first pass over the base copies them into the scratch store. So it
+ * does with hold rows, which must be restored before the keys that they keep from expiring. */
 #include "storage/backup/replay.h"
 
 #include "base/array.h"
@@ -22,9 +23,9 @@ struct base_chunk {
 	const struct backup_chunk *chunk;
 };
 
-enum { INDEX_OF_MARKER, INDEX_OF_KEY }; /* The first byte of an index in the scratch store. */
+enum { INDEX_OF_MARKER, INDEX_OF_KEY, INDEX_OF_HOLD }; /* The first byte of an index in the scratch store. */
 
-enum phase { WALK_SUBJECTS, WALK_BASE, WALK_CHANGES };
+enum phase { WALK_SUBJECTS, WALK_HOLDS, WALK_BASE, WALK_CHANGES };
 
 struct backup_replay {
 	struct backup_replay_options options;
@@ -48,6 +49,7 @@ struct backup_replay {
 	uint64_t checked_version, checked_destination; /* Of that marker, if it counts. */
 	uint64_t checked_id;
 	uint32_t checked_generation;
+	bool has_holds; /* A hold row has been returned. */
 };
 
 /* --- objects ------------------------------------------------------------------------------------------------ */
@@ -238,7 +240,7 @@ static struct bytes index_of(const void *arg, struct bytes key, uint8_t out[BACK
 	} else {
 		const struct hash128 owner = hash_keyed(key_owner(key), rules->hash_secret);
 
-		pack_u8(&packer, INDEX_OF_KEY);
+		pack_u8(&packer, large_row_of(key) == LARGE_ROW_HOLD ? INDEX_OF_HOLD : INDEX_OF_KEY);
 		pack_u64(&packer, kind == SUBJECT_KEY_USER ? subject.hash.low : 0);
 		pack_u64(&packer, owner.low);
 		pack_u64(&packer, owner.high);
@@ -332,9 +334,10 @@ static enum status load_markers(struct backup_replay *replay, struct backup_erro
 	enum status status = STATUS_OK, kept = STATUS_OK;
 
 	while (kept == STATUS_OK && (status = read_base(replay, &record, error)) == STATUS_OK) {
-		if (memchr(record.key.data, SUBJECT_RESERVED_BYTE, record.key.size) != NULL &&
-			subject_of_key(replay->options.rules, record.key, &subject) == SUBJECT_KEY_RESERVED &&
-			subject_row_of(subject.binding, record.key) == SUBJECT_ROW_MARKER)
+		if (large_row_of(record.key) == LARGE_ROW_HOLD ||
+			(memchr(record.key.data, SUBJECT_RESERVED_BYTE, record.key.size) != NULL &&
+				subject_of_key(replay->options.rules, record.key, &subject) == SUBJECT_KEY_RESERVED &&
+				subject_row_of(subject.binding, record.key) == SUBJECT_ROW_MARKER))
 			kept = backup_scratch_put(replay->scratch, &record);
 	}
 	if (status == STATUS_END)
@@ -394,7 +397,7 @@ static bool had_expired(const struct backup_replay_options *options, const struc
 	       (options->started_us == 0 || record->expires_us <= options->started_us);
 }
 
-static bool exists(const struct backup_replay *replay, const struct backup_record *record)
+static bool is_stored(const struct backup_replay *replay, const struct backup_record *record)
 {
 	const struct backup_replay_options *options = &replay->options;
 
@@ -406,12 +409,29 @@ static bool exists(const struct backup_replay *replay, const struct backup_recor
 				buffer_bytes(clear->selection), record->key, options->rules->hash_secret))
 			return false;
 	}
-	return record->kind == BACKUP_RECORD_PUT && !had_expired(options, record);
+	return record->kind == BACKUP_RECORD_PUT;
+}
+
+/* Sets row->preserved for a subject's key with an expiry time. */
+static enum status check_preserved(struct backup_replay *replay, struct backup_row *row)
+{
+	uint8_t key[LARGE_KEY_SIZE];
+	struct backup_record hold;
+
+	if (!replay->has_holds || row->expires_us == 0 || key_is_internal(row->key))
+		return STATUS_OK;
+	const enum status status = backup_scratch_get(
+		replay->scratch, subject_hold_key(subject_shape_of(row->subject.binding), row->key, key), &hold);
+
+	row->preserved =
+		status == STATUS_OK && is_stored(replay, &hold) && replay->options.formats->hold_preserves(hold.value);
+	return status == STATUS_NOT_FOUND ? STATUS_OK : status;
 }
 
 static bool marker_counts(const struct backup_replay *replay, const struct backup_record *marker)
 {
-	return exists(replay, marker) && replay->options.formats->marker_counts(marker->value, replay->options.version);
+	return is_stored(replay, marker) && !had_expired(&replay->options, marker) &&
+	       replay->options.formats->marker_counts(marker->value, replay->options.version);
 }
 
 /* NOT_FOUND unless the subject is at home in this policy. */
@@ -468,8 +488,11 @@ static enum status make_row(struct backup_replay *replay, const struct backup_re
 {
 	const struct cluster_map *rules = replay->options.rules;
 	const struct map_binding *binding = map_binding_of(rules, record->key);
+	const bool expired = had_expired(&replay->options, record);
+	enum status status;
 
-	if (binding == NULL || !exists(replay, record))
+	if (binding == NULL || !is_stored(replay, record) ||
+		(large_row_of(record->key) == LARGE_ROW_HOLD) != (replay->phase == WALK_HOLDS))
 		return STATUS_NOT_FOUND;
 	*row = (struct backup_row){ .kind = BACKUP_ROW_KEY,
 		.key = record->key,
@@ -479,18 +502,21 @@ static enum status make_row(struct backup_replay *replay, const struct backup_re
 		.expires_us = record->expires_us,
 		.home = replay->policy };
 	if (binding->subject == SUBJECT_NONE)
-		return binding->policy == replay->policy ? STATUS_OK : STATUS_NOT_FOUND;
+		return binding->policy == replay->policy && !expired ? STATUS_OK : STATUS_NOT_FOUND;
 	switch (subject_in_binding(rules, binding, record->key, &row->subject)) {
 	case SUBJECT_KEY_USER:
-		return check_subject(replay, row);
+		status = check_preserved(replay, row);
+		if (status != STATUS_OK)
+			return status;
+		return expired && !row->preserved ? STATUS_NOT_FOUND : check_subject(replay, row);
 	case SUBJECT_KEY_RESERVED:
-		return subject_row(replay, record, row);
+		return expired ? STATUS_NOT_FOUND : subject_row(replay, record, row);
 	default:
 		return STATUS_NOT_FOUND;
 	}
 }
 
-/* Walks the markers of the next binding; after the last one, moves on to the base. */
+/* Walks the markers of the next binding; after the last one, moves on to the hold rows. */
 static enum status next_binding(struct backup_replay *replay)
 {
 	const struct cluster_map *rules = replay->options.rules;
@@ -508,8 +534,16 @@ static enum status next_binding(struct backup_replay *replay)
 				replay->scratch, bytes_of(index, marker.size - sizeof(subject.hash)));
 		}
 	}
+	replay->phase = WALK_HOLDS;
+	return backup_scratch_seek(replay->scratch, bytes_of(&(uint8_t){ INDEX_OF_HOLD }, 1));
+}
+
+/* Moves on to the base. A backup without holds gets no row for that, so its checkpoints count as they always have. */
+static bool end_holds(struct backup_replay *replay, struct backup_row *row)
+{
 	replay->phase = WALK_BASE;
-	return STATUS_OK;
+	*row = (struct backup_row){ .kind = BACKUP_ROW_END_OF_HOLDS };
+	return replay->has_holds;
 }
 
 enum status backup_replay_next(struct backup_replay *replay, struct backup_row *row, struct backup_error *error)
@@ -531,12 +565,16 @@ enum status backup_replay_next(struct backup_replay *replay, struct backup_row *
 				return STATUS_OK;
 		} else {
 			status = backup_scratch_next(replay->scratch, &record);
-			if (status == STATUS_OK && (status = make_row(replay, &record, row)) == STATUS_OK)
+			if (status == STATUS_OK && (status = make_row(replay, &record, row)) == STATUS_OK) {
+				replay->has_holds |= phase == WALK_HOLDS;
 				return STATUS_OK;
+			}
 			if (status == STATUS_END && phase == WALK_CHANGES)
 				return STATUS_END;
+			if (status == STATUS_END && phase == WALK_HOLDS && end_holds(replay, row))
+				return STATUS_OK;
 			if (status == STATUS_END)
-				status = next_binding(replay);
+				status = phase == WALK_SUBJECTS ? next_binding(replay) : STATUS_OK;
 		}
 		if (status != STATUS_OK && status != STATUS_NOT_FOUND)
 			return scratch_failed(status, error);

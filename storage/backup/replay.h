@@ -21,11 +21,15 @@ struct backup_formats {
 	uint64_t (*entry_home)(struct bytes entry);
 	/* The subject's id and generation; both are 0 if the marker is malformed. */
 	void (*marker_identity)(struct bytes marker, uint64_t *id, uint32_t *generation);
+	/* Whether a hold row with this value preserves its subject's keys. */
+	bool (*hold_preserves)(struct bytes row);
 };
 
 enum backup_row_kind {
 	BACKUP_ROW_KEY = 1,
 	BACKUP_ROW_SUBJECT, /* A subject has `home`. It may be reported by its home and by its directory. */
+	/* Follows the last hold row, if there is any, and has no fields. Those rows must be durable before the next. */
+	BACKUP_ROW_END_OF_HOLDS,
 };
 struct backup_row {
 	enum backup_row_kind kind;
@@ -41,7 +45,8 @@ struct backup_row {
 	/* From the subject's marker in `home`. Both are 0 for a directory entry, and for a key without a subject. */
 	uint64_t subject_id;
 	uint32_t generation;
-	bool large; /* `value` is the manifest of a large value. */
+	bool preserved; /* A legal hold keeps the key, even if `expires_us` has passed. */
+	bool large;	/* `value` is the manifest of a large value. */
 };
 
 struct backup_replay_options { /* Everything is borrowed until the replay is closed. */
@@ -76,9 +81,9 @@ struct backup_replay;
 /* Checks that the version can be restored, and loads the changes. */
 enum status backup_replay_open(
 	const struct backup_replay_options *options, struct backup_replay **replay, struct backup_error *error) MUST;
-/* END after the last row. Each key comes once, and the same options give the same order: the subjects at home, the
- * unchanged rows of each piece in key order, then the changed rows by hashes of their subjects and keys. The
- * internal rows of a large value follow their key. The row is valid until the next call.
+/* END after the last row. Each key comes once, and the same options give the same order: the subjects at home, their
+ * hold rows, the unchanged rows of each piece in key order, then the changed rows by hashes of their subjects and keys.
+ * The internal rows of a large value follow their key. The row is valid until the next call.
  */
 enum status backup_replay_next(struct backup_replay *replay, struct backup_row *row, struct backup_error *error) MUST;
 void backup_replay_close(struct backup_replay *replay); /* Removes the scratch files. Accepts NULL. */

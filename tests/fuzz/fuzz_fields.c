@@ -15,6 +15,7 @@
 #include "tests/fuzz/edits.h"
 #include "wire/certificate.h"
 #include "base/resolve.h"
+#include "wire/hold.h"
 #include "wire/subject.h"
 #include "wire/trace.h"
 
@@ -122,12 +123,31 @@ static void check_traceparent(struct bytes input)
 		assert(!trace_is_recorded(&trace));
 }
 
+static void check_holds(struct bytes input)
+{
+	static uint8_t encoded[HOLD_ROW_SIZE_MAX];
+	struct hold_edit edit;
+	struct hold_row row;
+
+	if (hold_row_decode(input, &row)) {
+		const struct bytes again = hold_row_encode(&row, encoded);
+
+		assert(bytes_equal(again, input) && (hold_row_level(input) == HOLD_NONE) == (row.hold_count == 0));
+	}
+	if (hold_edit_decode(input, &edit)) {
+		const struct bytes again = hold_edit_encode(&edit, encoded);
+
+		assert(bytes_equal(again, input));
+	}
+}
+
 static void check_subject_rows(struct bytes input)
 {
 	uint8_t encoded[SUBJECT_JOB_HEAD_SIZE + INPUT_MAX];
 	struct subject_entry entry;
 	struct subject_job job;
 
+	check_holds(input);
 	if (subject_entry_decode(input, 0, &entry) == STATUS_OK) {
 		const struct bytes again = subject_entry_encode(&entry, encoded);
 

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/large_key.h"
 #include "replication/group/hlc.h"
 #include "storage/backup/bundle.h"
 #include "storage/backup/log_objects.h"
@@ -111,7 +112,7 @@ bool backup_is_untracked(struct bytes key)
 	char text[256];
 
 	snprintf(text, sizeof(text), "%.*s", (int)key.size, (const char *)key.data);
-	return strstr(text, BACKUP_UNTRACKED) != NULL;
+	return strstr(text, BACKUP_UNTRACKED) != NULL || large_row_of(key) == LARGE_ROW_HOLD;
 }
 
 static void note_row(void *arg, const struct backup_row *row)

@@ -25,7 +25,8 @@ void stored_backup_rows(const struct stored_backup *backup, const struct backup_
 	if (status == STATUS_OK)
 		status = backup_exclusions_open(&options, "/exclusions", &exclusions, &error);
 	while (status == STATUS_OK && (status = backup_replay_next(replay, &row, &error)) == STATUS_OK &&
-		(status = backup_exclusions_judge(exclusions, &row, &verdict, &error)) == STATUS_OK)
+		(row.kind == BACKUP_ROW_END_OF_HOLDS ||
+			(status = backup_exclusions_judge(exclusions, &row, &verdict, &error)) == STATUS_OK))
 		if (row.kind == BACKUP_ROW_KEY && verdict.fate != BACKUP_FATE_DUPLICATE)
 			visit(arg, &row);
 	backup_exclusions_close(exclusions);

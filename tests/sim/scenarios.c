@@ -19,7 +19,7 @@ static const struct stories *const themes[] = { &stories_faults, &stories_witnes
 	&stories_disk_space, &stories_damage, &stories_feeds, &stories_locking, &stories_central,
 	&stories_directory_outage, &stories_move_room, &stories_churn, &stories_erase_list, &stories_restore_homes,
 	&stories_counters, &stories_succession, &stories_journal, &stories_overload, &stories_jurisdictions,
-	&stories_finalization };
+	&stories_finalization, &stories_holds };
 
 const struct scenario *scenario_at(unsigned index)
 {

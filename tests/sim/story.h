@@ -16,6 +16,7 @@ extern const struct stories stories_damage;
 extern const struct stories stories_disk_space;
 extern const struct stories stories_faults;
 extern const struct stories stories_feeds;
+extern const struct stories stories_holds;
 extern const struct stories stories_witness;
 extern const struct stories stories_moves;
 extern const struct stories stories_move_room;

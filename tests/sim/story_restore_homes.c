@@ -76,26 +76,6 @@ static void move_to(struct world *world, unsigned number, const char *home)
 	await_subject_job(world, number);
 }
 
-/* So that the policies can be backed up to the target in the EU. Their replicas stay apart. */
-static bool allow_target(struct world *world)
-{
-	static struct policy policies[RIG_POLICIES];
-	struct change change = { .kind = CHANGE_APPLY, .policies = policies, .policy_count = RIG_POLICIES };
-
-	for (unsigned i = 0; i < RIG_POLICIES; i++) {
-		struct selectors *in = &policies[i].store_in;
-
-		policies[i] = *map_policy_find(world_newest_map(world), run.rig.policies[i]);
-		policies[i].id = policies[i].epoch = policies[i].changed_us = 0;
-		if (!selector_parse("eu", &in->at[in->count++], NULL))
-			abort();
-	}
-	if (found_change(world, &change, 30 * (uint64_t)WORLD_SECOND) != STATUS_OK)
-		world_fail(world, "the wider policies are refused: %s", found_detail());
-	story_wait_ms(world, 1000);
-	return world->failure[0] == '\0';
-}
-
 /* Afterwards every subject is in the first home, and only the backup has its key. */
 static bool back_up(struct world *world)
 {
@@ -104,7 +84,7 @@ static bool back_up(struct world *world)
 
 	memset(&run, 0, sizeof(run));
 	run.target = &world->backups->targets[TARGET_EU];
-	if (!rig_init_apart(&run.rig, world) || !allow_target(world))
+	if (!rig_init_apart(&run.rig, world) || !rig_allow_target(&run.rig))
 		return false;
 	(void)eraser_start(world, 0);
 	for (unsigned i = 0; i < SUBJECTS; i++)

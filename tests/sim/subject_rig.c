@@ -103,6 +103,26 @@ void rig_knobs_apart(struct world_knobs *knobs)
 	knobs->heartbeat_us = 100000;
 }
 
+bool rig_allow_target(const struct rig *rig)
+{
+	struct world *world = rig->world;
+	static struct policy policies[RIG_POLICIES];
+	struct change change = { .kind = CHANGE_APPLY, .policies = policies, .policy_count = RIG_POLICIES };
+
+	for (unsigned i = 0; i < RIG_POLICIES; i++) {
+		struct selectors *in = &policies[i].store_in;
+
+		policies[i] = *map_policy_find(world_newest_map(world), rig->policies[i]);
+		policies[i].id = policies[i].epoch = policies[i].changed_us = 0;
+		if (!selector_parse("eu", &in->at[in->count++], NULL))
+			abort();
+	}
+	if (found_change(world, &change, 30 * (uint64_t)WORLD_SECOND) != STATUS_OK)
+		world_fail(world, "the wider policies are refused: %s", found_detail());
+	story_wait_ms(world, 1000);
+	return world->failure[0] == '\0';
+}
+
 struct bytes rig_key(const struct rig_subject *subject, unsigned index)
 {
 	static char key[48];

@@ -36,6 +36,8 @@ bool rig_init(struct rig *rig, struct world *world);
 /* The same in five regions of two nodes. The homes share no node, and each shares at most one with the directory. */
 bool rig_init_apart(struct rig *rig, struct world *world);
 void rig_knobs_apart(struct world_knobs *knobs); /* A calm world for it. */
+/* Widens its policies so that they can be backed up to the target in the EU. Their replicas stay apart. */
+bool rig_allow_target(const struct rig *rig);
 /* Key 0 is the subject's name. The results of both last until the next call. */
 struct bytes rig_key(const struct rig_subject *subject, unsigned index);
 struct bytes rig_row_key(const struct rig *rig, const struct rig_subject *subject, enum subject_row row);

@@ -34,7 +34,7 @@ static const char *rights_text(uint8_t rights, char out[FLAGS_TEXT_MAX])
 /* `fallback` applies without --rights; 0 makes the flag required. */
 static int read_rights(const struct invocation *invocation, uint8_t fallback, uint8_t *rights)
 {
-	static const char fix[] = "pass --rights with read, write, home or erase, separated by commas";
+	static const char fix[] = "pass --rights with read, write, home, erase or hold, separated by commas";
 
 	*rights = 0;
 	for (int at = -1; (at = flag_next(invocation, "rights", at)) >= 0;) {

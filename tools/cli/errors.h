@@ -31,6 +31,7 @@ enum exit_code {
 	EXIT_DENIED = 19,
 	EXIT_REPLACED = 20,
 	EXIT_OUT_OF_BOUNDS = 21,
+	EXIT_HELD = 22,
 	EXIT_BUG = 125,
 };
 

@@ -22,7 +22,6 @@
 enum {
 	WAVE_MAX = 250,	  /* Subjects. */
 	CALLS_MAX = 3000, /* Of a wave, with each receipt's polls; below the client's in_flight_max. */
-	STATUS_DEFERRED = 22,
 };
 
 static const char failure[] = "nothing was erased";
@@ -50,8 +49,8 @@ static int cannot_write(const struct list_eraser *eraser, const char *path, int 
 static int note_failure(struct list_eraser *eraser, uint32_t at, enum list_result result, const dom_call *call)
 {
 	eraser->run.entries[at].status = dom_call_status(call);
-	list_run_set(&eraser->run, at, (int)dom_call_status(call) == STATUS_DEFERRED ? LIST_DEFERRED : result,
-		dom_call_message(call));
+	list_run_set(
+		&eraser->run, at, dom_call_status(call) == DOM_HELD ? LIST_DEFERRED : result, dom_call_message(call));
 	return EXIT_OK;
 }
 

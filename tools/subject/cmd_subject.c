@@ -21,103 +21,15 @@
 #include "tools/cli/output.h"
 #include "tools/cli/subject_home.h"
 #include "tools/erasure/report.h"
+#include "tools/subject/command.h"
 
 enum { STATUS_TIMEOUT_MS = 2000 };
 enum { NOT_AN_ADMIN = -1 }; /* In place of an exit code. */
 
-struct subject_command {
-	const struct invocation *invocation;
-	const char *failure; /* What to say first if it fails. */
-	struct session session;
-	struct owned_bytes name;
-	struct subject subject;
-	const struct policy *wanted; /* The POLICY argument, or NULL. */
-	dom_call *call;		     /* The latest one. */
-	json_t *erasure;	     /* Its state, if the command has asked for it. */
-};
-
-static dom_bytes name_of(const struct subject_command *command)
-{
-	return (dom_bytes){ command->name.data, command->name.size };
-}
-
-/* A key of the subject is refused, so that `subject erase cust/42/orders/7` cannot erase all of cust/42. */
-static int identify(struct subject_command *command, bool any_key)
-{
-	const enum subject_match match = subject_of_key(command->session.map, owned(&command->name), &command->subject);
-
-	if (match == SUBJECT_KEY_OUTSIDE)
-		return fail(command->invocation, "DOM-K004", command->failure,
-			"include the binding's prefix, as in cust/42; `domctl binding list` shows the prefixes",
-			"no subject binding covers this name");
-	if (match != SUBJECT_KEY_USER)
-		return fail(command->invocation, "DOM-K004", command->failure,
-			command->subject.binding->subject == SUBJECT_BY_TAG
-				? "put the identifier in braces, as in cust/{42}"
-				: "put an identifier after the prefix, as in cust/42",
-			"this is not a subject's name");
-	uint8_t *memory = malloc(command->name.size);
-	if (memory == NULL)
-		abort();
-	const struct bytes name = subject_name(command->subject.binding, owned(&command->name), memory);
-	const bool is_name = name.size == command->name.size;
-	free(command->name.data);
-	command->name = (struct owned_bytes){ memory, name.size };
-	if (is_name || any_key)
-		return EXIT_OK;
-	char *text = form_encode(form_of(command->invocation, "key-format"), name);
-	const int code = fail(command->invocation, "DOM-K004", command->failure,
-		"name the subject itself, if the command is meant for all its keys", "this is a key of subject %s",
-		text);
-	free(text);
-	return code;
-}
-
-static int begin(struct subject_command *command, const struct invocation *invocation, const char *failure)
-{
-	*command = (struct subject_command){ .invocation = invocation, .failure = failure };
-	int code = erase_check_receipt_path(invocation);
-
-	if (code == EXIT_OK)
-		code = argument_key(invocation, invocation->arguments[0], &command->name);
-	if (code == EXIT_OK)
-		code = session_open_with_map(&command->session, invocation, AS_CLIENT);
-	if (code == EXIT_OK)
-		code = identify(command, !invocation->command->mutates);
-	if (code == EXIT_OK && invocation->argument_count > 1)
-		code = subject_home_named(
-			&command->session, command->subject.binding, invocation->arguments[1], &command->wanted);
-	return code;
-}
-
-static int end(struct subject_command *command, int code)
-{
-	json_decref(command->erasure);
-	dom_call_free(command->call);
-	session_close(&command->session);
-	free(command->name.data);
-	return code;
-}
-
-/* Takes over the call and waits for it. With `absent_ok`, a subject without a home is no failure. */
-static int finish(struct subject_command *command, dom_call *call, bool absent_ok)
-{
-	if (call == NULL)
-		return fail(command->invocation, "DOM-X001", "out of memory", NULL, NULL);
-	dom_call_free(command->call);
-	command->call = call;
-	const enum dom_status status = dom_call_wait(call);
-	if (status == DOM_OK || (status == DOM_NOT_FOUND && absent_ok))
-		return EXIT_OK;
-	if (status == DOM_NOT_FOUND)
-		return subject_fail_without_home(&command->session, owned(&command->name), command->failure);
-	return fail(command->invocation, error_code_of(status, status == DOM_CONFLICT), command->failure, NULL, "%s",
-		dom_call_message(call));
-}
-
 static int look_up(struct subject_command *command, bool absent_ok)
 {
-	return finish(command, client_find_subject(command->session.client, name_of(command), NULL), absent_ok);
+	return subject_command_finish(
+		command, client_find_subject(command->session.client, subject_command_name(command), NULL), absent_ok);
 }
 
 /* Waits for the job in `former` if that is known. Otherwise, with `purges`, for those of all possible homes. */
@@ -128,10 +40,10 @@ static int wait_for_job(struct subject_command *command, const struct policy *fo
 
 	options.timeout_ms = erase_timeout_ms(command->invocation);
 	command->failure = failure;
-	dom_call *call = former != NULL || purges ? client_wait_former_homes(client, name_of(command),
+	dom_call *call = former != NULL || purges ? client_wait_former_homes(client, subject_command_name(command),
 							    former != NULL ? former->name : NULL, &options)
-						  : dom_subject_wait(client, name_of(command), &options);
-	return finish(command, call, false);
+						  : dom_subject_wait(client, subject_command_name(command), &options);
+	return subject_command_finish(command, call, false);
 }
 
 static const struct policy *reported_home(const struct subject_command *command)
@@ -199,7 +111,7 @@ static int purge_until_gone(
 	}
 	while (call != NULL && dom_call_wait(call) != DOM_OK && client_purge_found_in(call) != NULL) {
 		dom_call *erase = client_erase_subject_in(
-			command->session.client, name_of(command), client_purge_found_in(call), NULL);
+			command->session.client, subject_command_name(command), client_purge_found_in(call), NULL);
 		const enum dom_status status = erase != NULL ? dom_call_wait(erase) : DOM_NO_MEMORY;
 		const bool queued = status == DOM_OK || status == DOM_NOT_FOUND;
 
@@ -298,7 +210,8 @@ static int show(struct subject_command *command)
 	const bool names_only = invocation->quiet || invocation->output == OUTPUT_NAME;
 
 	if ((!has_home || erasing) && !names_only && map_feature(command->session.map, FEATURE_ERASURE_RECORDS))
-		command->erasure = subject_erasure_lookup(command->session.client, name_of(command), erasing);
+		command->erasure =
+			subject_erasure_lookup(command->session.client, subject_command_name(command), erasing);
 	if (has_home || json_is_object(command->erasure))
 		(void)report(command);
 	if (json_is_object(command->erasure) &&
@@ -314,11 +227,11 @@ static int show(struct subject_command *command)
 int run_subject_show(const struct invocation *invocation)
 {
 	struct subject_command command;
-	int code = begin(&command, invocation, "cannot show the subject");
+	int code = subject_command_begin(&command, invocation, "cannot show the subject");
 
 	if (code == EXIT_OK)
 		code = look_up(&command, true);
-	return end(&command, code == EXIT_OK ? show(&command) : code);
+	return subject_command_end(&command, code == EXIT_OK ? show(&command) : code);
 }
 
 static int set_dry(struct subject_command *command)
@@ -338,14 +251,16 @@ static int set_dry(struct subject_command *command)
 int run_subject_set(const struct invocation *invocation)
 {
 	struct subject_command command;
-	int code = begin(&command, invocation, "the home was not set");
+	int code = subject_command_begin(&command, invocation, "the home was not set");
 
 	if (code == EXIT_OK && invocation->dry_run)
-		return end(&command, set_dry(&command));
+		return subject_command_end(&command, set_dry(&command));
 	if (code == EXIT_OK)
-		code = finish(&command,
-			dom_subject_set(command.session.client, name_of(&command), command.wanted->name, NULL), false);
-	return end(&command, code == EXIT_OK ? report(&command) : code);
+		code = subject_command_finish(&command,
+			dom_subject_set(
+				command.session.client, subject_command_name(&command), command.wanted->name, NULL),
+			false);
+	return subject_command_end(&command, code == EXIT_OK ? report(&command) : code);
 }
 
 /* If the subject had already arrived, the former home is not known, and no possible one may still be deleting. */
@@ -373,11 +288,12 @@ static int check_move(struct subject_command *command)
 /* The checks cost a round trip to the home, so they run only to explain a refusal. */
 static int queue_move(struct subject_command *command)
 {
-	dom_call *call = dom_subject_move(command->session.client, name_of(command), command->wanted->name, NULL);
+	dom_call *call =
+		dom_subject_move(command->session.client, subject_command_name(command), command->wanted->name, NULL);
 	const int code = call != NULL && dom_call_wait(call) == DOM_RESIDENCY_REFUSED ? check_move(command) : EXIT_OK;
 
 	if (code == EXIT_OK)
-		return finish(command, call, false);
+		return subject_command_finish(command, call, false);
 	dom_call_free(call);
 	return code;
 }
@@ -443,13 +359,13 @@ static int move(struct subject_command *command)
 int run_subject_move(const struct invocation *invocation)
 {
 	struct subject_command command;
-	int code = begin(&command, invocation, "the subject was not moved");
+	int code = subject_command_begin(&command, invocation, "the subject was not moved");
 
 	if (code == EXIT_OK && invocation->dry_run)
 		code = check_move(&command);
 	if (code == EXIT_OK)
 		code = invocation->dry_run ? report_dry_run(&command) : move(&command);
-	return end(&command, code);
+	return subject_command_end(&command, code);
 }
 
 /* Whether the library records the erasure of a subject without a home. */
@@ -474,7 +390,9 @@ static int erase(struct subject_command *command)
 				 !may_write_missing_home(command);
 	int code = only_purges
 			   ? EXIT_OK
-			   : finish(command, dom_subject_erase(command->session.client, name_of(command), NULL), true);
+			   : subject_command_finish(command,
+				     dom_subject_erase(command->session.client, subject_command_name(command), NULL),
+				     true);
 
 	if (code != EXIT_OK || !erase_waits(command->invocation))
 		return code == EXIT_OK ? report(command) : code;
@@ -494,7 +412,7 @@ static int erase(struct subject_command *command)
 int run_subject_erase(const struct invocation *invocation)
 {
 	struct subject_command command;
-	int code = begin(&command, invocation, "the subject was not erased");
+	int code = subject_command_begin(&command, invocation, "the subject was not erased");
 
 	if (code == EXIT_OK)
 		code = look_up(&command, true);
@@ -511,5 +429,5 @@ int run_subject_erase(const struct invocation *invocation)
 			stderr);
 	if (code == EXIT_OK)
 		code = invocation->dry_run ? report_dry_run(&command) : erase(&command);
-	return end(&command, code);
+	return subject_command_end(&command, code);
 }

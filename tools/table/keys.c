@@ -27,6 +27,10 @@ FLAG(length, "length", 0, FLAG_NUMBER, "N", "read at most N bytes; implies --fil
 FLAG(after, "after", 0, FLAG_TEXT, "KEY", "start after this key");
 FLAG(range_start, "start", 0, FLAG_TEXT, "KEY", "leave out what sorts before this");
 FLAG(range_end, "end", 0, FLAG_TEXT, "KEY", "leave out this, and what sorts after it");
+FLAG(hold_reason, "reason", 0, FLAG_TEXT, "TEXT", "why the subject is held, such as a case number; required");
+FLAG(preserve, "preserve", 0, FLAG_SWITCH, NULL, "also keep its keys from being overwritten, deleted or expired");
+FLAG(hold_until, "until", 0, FLAG_TEXT, "TIME", "end the hold at this RFC 3339 time (default: when released)");
+FLAG(hold_id, "id", 0, FLAG_NUMBER, "ID", "the hold to release; needed if the subject has several");
 FLAG(reverse, "reverse", 0, FLAG_SWITCH, NULL, "list from the greatest key down");
 FLAG(keys_only, "keys-only", 0, FLAG_SWITCH, NULL, "do not fetch the values; the JSON kind is KeyNameList");
 FLAG(cursor, "cursor", 0, FLAG_TEXT, "CURSOR", "continue where the same command stopped at its --limit");
@@ -329,7 +333,8 @@ static const struct command keys_commands[] = {
 		.summary = "delete all of a subject's keys and its directory entry",
 		.detail = "Queues the deletion; the bytes leave the disks within erase_within. With --wait, they\n"
 			  "are removed now from every policy in `among`, and the output is an ErasureReceipt.\n"
-			  "Exit 0 also if the subject has no home; 15: a node has not confirmed.",
+			  "Exit 0 also if the subject has no home; 15: a node has not confirmed; 22: a legal hold\n"
+			  "has deferred the erasure.",
 		.example = "domctl subject erase cust/42 --wait --receipt receipt.json",
 		.flags = FLAGS(&flag_erase_wait, &flag_receipt, &flag_key_format),
 		.kind = "Subject",
@@ -351,6 +356,41 @@ static const struct command keys_commands[] = {
 		.kind = "ErasureList",
 		.mutates = true,
 		.run = run_subject_erase_list },
+	{ .noun = "subject",
+		.verb = "hold",
+		.arguments = "SUBJECT",
+		.argument_min = 1,
+		.argument_max = 1,
+		.summary = "place a legal hold, which defers a subject's erasure",
+		.detail = "Needs the `hold` right and feature level 5. It is safe to repeat. Exit 1 if the subject\n"
+			  "has no home; 16: it is already being erased.",
+		.example = "domctl subject hold cust/42 --reason 'case 17' --preserve",
+		.flags = FLAGS(&flag_hold_reason, &flag_preserve, &flag_hold_until, &flag_key_format),
+		.kind = "SubjectHolds",
+		.mutates = true,
+		.run = run_subject_hold },
+	{ .noun = "subject",
+		.verb = "release",
+		.arguments = "SUBJECT",
+		.argument_min = 1,
+		.argument_max = 1,
+		.summary = "release a legal hold",
+		.detail = "After the last one, the cluster runs the deferred erasures. Exit 1: no such hold.",
+		.example = "domctl subject release cust/42",
+		.flags = FLAGS(&flag_hold_id, &flag_key_format),
+		.kind = "SubjectHolds",
+		.mutates = true,
+		.run = run_subject_release },
+	{ .noun = "subject",
+		.verb = "holds",
+		.arguments = "SUBJECT",
+		.argument_min = 1,
+		.argument_max = 1,
+		.summary = "list a subject's legal holds and deferred erasures",
+		.example = "domctl subject holds cust/42",
+		.flags = FLAGS(&flag_key_format),
+		.kind = "SubjectHolds",
+		.run = run_subject_holds },
 	{ .noun = "subject",
 		.verb = "import",
 		.arguments = "FILE",

@@ -110,7 +110,7 @@ void restore_send_write(struct restore_writer *writer, struct restore_batch *bat
 	struct buffer *chunk = NULL;
 
 	assert(writer->request->mode == RESTORE_WRITE && batch->route.probe == PROBE_NONE);
-	if (restore_batch_next(&rows, &row) && key_is_internal(row.key)) {
+	if (restore_batch_next(&rows, &row) && restore_is_upload_row(row.key)) {
 		chunk = restore_large_parts(&row);
 		request.value = buffer_bytes(chunk);
 		request.life_us = LARGE_LEASE_US_MAX;
@@ -121,7 +121,7 @@ void restore_send_write(struct restore_writer *writer, struct restore_batch *bat
 			.version = row.expected,
 			.expires_us = row.expires_us };
 	}
-	if (chunk == NULL && key_is_internal(row.key))
+	if (chunk == NULL && restore_is_upload_row(row.key))
 		batch->calls.out_of_memory = true;
 	else
 		restore_start_call(writer, &batch->calls, &batch->route, batch->ticket, request);

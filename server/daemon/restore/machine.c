@@ -145,7 +145,7 @@ static bool screen_row(struct restore_machine *run, struct backup_row *row)
 {
 	if (!restore_selects(&run->request->selection, run->rules, row->key, &row->subject))
 		return false;
-	if (row->expires_us != 0 && row->expires_us <= run->port.moment.wall_us) {
+	if (row->expires_us != 0 && row->expires_us <= run->port.moment.wall_us && !row->preserved) {
 		run->progress.counts[RESTORE_EXPIRED] += !restore_is_upload_row(row->key);
 		return false;
 	}
@@ -186,6 +186,11 @@ static enum status add_rows(struct restore_machine *run)
 		if (status != STATUS_OK)
 			break;
 		run->position++;
+		if (row.kind == BACKUP_ROW_END_OF_HOLDS) { /* LH3 */
+			run->stage = RUN_CHECKPOINTING;
+			restore_writer_flush(run->writer);
+			return STATUS_OK;
+		}
 		const bool wanted = restore_is_upload_row(row.key) ||
 				    (!run->only_chunks && (row.large || run->position > run->skipped));
 

@@ -8,6 +8,7 @@
 #include "base/time_units.h"
 #include "server/daemon/restore/writer_internal.h"
 #include "wire/alias.h"
+#include "wire/hold.h"
 #include "wire/large.h"
 
 enum {
@@ -133,7 +134,7 @@ static enum status check_space(
 static bool is_refusal(const struct restore_reply *call)
 {
 	return call->status == STATUS_RESIDENCY_REFUSED || call->status == STATUS_INVALID ||
-	       call->status == STATUS_POLICY_MISMATCH;
+	       call->status == STATUS_POLICY_MISMATCH || call->status == STATUS_HELD;
 }
 
 static uint64_t home_found(const struct restore_batch *batch, const struct restore_reply *call)
@@ -213,7 +214,7 @@ static bool compare(struct restore_writer *writer, const struct restore_batch *b
 			continue;
 		if (found && !batch->hides_values && is_unchanged(read, &row))
 			writer->progress->counts[RESTORE_UNCHANGED]++;
-		else if (found && !writer->request->overwrite)
+		else if (found && (!writer->request->overwrite || key_is_hold_row(row.key)))
 			writer->progress->counts[RESTORE_DIFFERING]++;
 		else if (writer->request->mode != RESTORE_WRITE)
 			restore_count_written(writer, batch->route.entries, &row);

@@ -39,10 +39,10 @@ void restore_writer_finish(struct restore_writer *writer);
 void restore_writer_close(struct restore_writer *writer);
 void restore_writer_free(struct restore_writer *writer); /* It is closed and idle, or NULL. */
 
-/* The text row of an alias is internal too, but is selected and counted like a key. */
+/* The text row of an alias and a hold row are internal too, but are selected and counted like a key. */
 static inline bool restore_is_upload_row(struct bytes key)
 {
-	return key_is_internal(key) && large_row_of(key) != LARGE_ROW_ALIAS;
+	return key_is_internal(key) && large_row_of(key) != LARGE_ROW_ALIAS && large_row_of(key) != LARGE_ROW_HOLD;
 }
 
 #endif

@@ -3,6 +3,7 @@
 
 #include "policy/subject/alias.h"
 #include "wire/alias.h"
+#include "wire/hold.h"
 #include "wire/subject.h"
 #include "wire/txn.h"
 
@@ -147,6 +148,26 @@ static struct request_verdict judge_subject(const struct judged_request *request
 	return needs(request, right, bytes_of(name, size), "this subject");
 }
 
+/* Any right on the subject allows that. */
+static struct request_verdict judge_hold_list(const struct judged_request *request)
+{
+	return verdict(
+		judge_subject(request, ACCESS_RIGHTS_ALL).missing != ACCESS_RIGHTS_ALL, ACCESS_READ, "this subject");
+}
+
+static struct request_verdict judge_hold_edit(const struct judged_request *request)
+{
+	struct hold_edit edit;
+
+	if (!hold_edit_decode(request->ask->value, &edit) || edit.action != HOLD_DEFER)
+		return judge_subject(request, ACCESS_HOLD);
+	const uint8_t erase = ACCESS_WRITE | access_erasure_right(request->caller->table);
+
+	if (edit.kind == DEFERRED_PREFIX)
+		return needs(request, ACCESS_READ | erase, request->ask->key, "the whole prefix");
+	return needs(request, erase, request->ask->key, "this key");
+}
+
 #pragma GCC diagnostic error "-Wswitch"
 struct request_verdict request_judge(
 	const struct cluster_map *map, const struct access_caller *caller, const struct message_request *ask)
@@ -157,7 +178,7 @@ struct request_verdict request_judge(
 	case RIGHTS_NONE:
 		return verdict(true, 0, NULL);
 	case RIGHTS_READ_KEY:
-		return judge_get(&request);
+		return key_is_hold_row(ask->key) ? judge_hold_list(&request) : judge_get(&request);
 	case RIGHTS_WRITE_KEY:
 		return judge_write(&request);
 	case RIGHTS_UPDATE_KEY:
@@ -171,6 +192,8 @@ struct request_verdict request_judge(
 	case RIGHTS_HOME_OF_SUBJECT:
 		return judge_subject(
 			&request, ACCESS_HOME | (ask->version == 0 ? access_erasure_right(caller->table) : 0));
+	case RIGHTS_OF_HOLD_EDIT:
+		return judge_hold_edit(&request);
 	case RIGHTS_UNSTATED:
 		break;
 	}

@@ -47,7 +47,8 @@ static enum status check_sizes(const struct node *node, const struct message_req
 		return check_transaction(node, ask, why);
 	*why = ask->value.size > VALUE_SIZE_MAX ? "the value exceeds 1 MiB" : "the key exceeds 4 KiB";
 	const enum large_row row = ask->operation == OPERATION_GET ? large_row_of(ask->key) : LARGE_ROW_NONE;
-	const bool reads_row = row == LARGE_ROW_CHUNK || (row == LARGE_ROW_ALIAS && ask->restore_version != 0);
+	const bool reads_row = row == LARGE_ROW_CHUNK || row == LARGE_ROW_HOLD ||
+			       (row == LARGE_ROW_ALIAS && ask->restore_version != 0);
 	if ((ask->key.size > KEY_SIZE_MAX && !reads_row) || ask->value.size > VALUE_SIZE_MAX ||
 		key_owner(ask->after).size > KEY_SIZE_MAX)
 		return STATUS_TOO_LARGE;

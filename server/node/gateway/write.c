@@ -187,6 +187,9 @@ void gateway_answer_write(
 	reply.reply.rows = &row;
 	if (pending->lock_timed_out)
 		reply.reply.detail = bytes_text(reply_lock_timed_out);
+	else if (outcome->status == STATUS_HELD)
+		reply.reply.detail =
+			bytes_text("a legal hold preserves the key, so it cannot be overwritten or deleted");
 	else if (outcome->status == STATUS_QUORUM_UNAVAILABLE)
 		reply.reply.detail = bytes_text("the shard has no quorum at the moment; nothing was proposed");
 	node_reply(node, pending->connection, &reply);

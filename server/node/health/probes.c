@@ -177,6 +177,11 @@ static bool compare_clocks(struct node *node)
 	return 2 * rates_differing > count;
 }
 
+bool probes_clock_is_confirmed(const struct node *node)
+{
+	return node->clock.confirmed || node_directory(node)->node_count == 1;
+}
+
 static uint64_t widen_skew(uint64_t skew_us, int64_t sample_us)
 {
 	const int64_t bounded_us = sample_us < 2 * CLOCK_TOLERANCE_US ? sample_us : 2 * CLOCK_TOLERANCE_US;

@@ -19,6 +19,8 @@ bool probes_low_space(const struct node *node, uint64_t peer); /* What it last r
 /* Answers every peer's latest probe again, so that they learn at once that this node is stopping or has no room.
  * To the peer this is a late duplicate with a wide, but still correct, bound on the clock. */
 void probes_announce(struct node *node);
+/* Whether a majority of the nodes has agreed with the time in use here since this process started. */
+bool probes_clock_is_confirmed(const struct node *node);
 /* By how much the time in use here may be ahead of and behind that of a peer that answers probes; at most 2 s. */
 struct clock_skew {
 	uint64_t ahead_us, behind_us;

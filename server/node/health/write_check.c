@@ -31,7 +31,7 @@ static bool refuse(const struct node *node, const struct client_request *request
 
 bool disk_check_write(struct node *node, struct client_write *write)
 {
-	if (write->ask->operation == OPERATION_SUBJECT_JOB ||
+	if (write->ask->operation == OPERATION_SUBJECT_JOB || write->ask->operation == OPERATION_HOLD ||
 		!driver_refuses_data(write->hosted->driver, &write->command, node_time(node)))
 		return true;
 	return refuse(node, write->request);

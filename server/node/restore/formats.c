@@ -3,6 +3,7 @@
 
 #include "server/replica/placement/sweep.h"
 #include "wire/command_sweep.h"
+#include "wire/hold.h"
 #include "wire/subject.h"
 
 static bool clear_selects(struct bytes clear, struct bytes key, const uint8_t hash_secret[16])
@@ -44,5 +45,10 @@ static void marker_identity(struct bytes value, uint64_t *id, uint32_t *generati
 	*generation = decoded ? marker.generation : 0;
 }
 
+static bool hold_preserves(struct bytes value)
+{
+	return hold_row_level(value) == HOLD_PRESERVES;
+}
+
 const struct backup_formats restore_formats = { clear_selects, marker_counts, marker_destination, entry_home,
-	marker_identity };
+	marker_identity, hold_preserves };

@@ -22,6 +22,8 @@ bool alias_check_rows(const struct node *node, struct client_request *request)
 	const struct message_request *ask = &request->message->ask;
 	const char *why = ask->operation == OPERATION_TXN ? alias_rows_refusal(node_map_in_force(node), ask) : NULL;
 
+	if (why == NULL && operation_has_parts(ask->operation))
+		why = hold_rows_refusal(node_map_in_force(node), ask);
 	return why == NULL ||
 	       request_refuse(request, request_is_ahead(node, request) ? STATUS_BUSY : STATUS_INVALID, why);
 }

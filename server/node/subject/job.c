@@ -3,6 +3,7 @@
 #include "base/log.h"
 #include "base/time_units.h"
 #include "server/node/erasure/erase_search.h"
+#include "server/node/subject/hold_rows.h"
 #include "server/node/subject/runner.h"
 #include "server/node/subject/subject_jobs.h"
 #include "server/node/placement/moves.h"
@@ -252,13 +253,29 @@ static void begin_delete_round(struct job *job)
 	job->drained = job->scan_state == SCAN_ENDED && job->key_count == 0;
 }
 
+/* LH3: the first batch of a copy has the hold row, so that the destination expires no preserved key. */
+static bool add_hold_row(struct job *job)
+{
+	struct subject subject;
+	struct stored_holds holds;
+
+	if (!job_subject(job, &subject))
+		return false;
+	const enum status status =
+		hold_rows_read(job->runner->hosted, subject.binding, buffer_bytes(job->name), &holds);
+
+	buffer_unref(holds.stored);
+	return status == STATUS_OK &&
+	       (holds.version == 0 || row_reader_add(job->values, bytes_of(holds.key, sizeof(holds.key))) != NULL);
+}
+
 /* The keys leave the list before they are read, so a write during the read lists its key again. */
 static void start_reading_values(struct job *job)
 {
 	const uint32_t count = job_keys_round(job);
 
 	job->values = subject_read_new(READ_VALUES);
-	job->failed = job->failed || job->values == NULL;
+	job->failed = job->failed || job->values == NULL || (job->round == 0 && !add_hold_row(job));
 	for (uint32_t i = 0; i < count && !job->failed; i++)
 		job->failed = !row_reader_add(job->values, buffer_bytes(job->keys[job->key_count - 1 - i]));
 	job->backlog.bytes = job->backlog.largest = 0;

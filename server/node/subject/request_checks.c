@@ -131,5 +131,8 @@ bool subject_choose_path(const struct node *node, struct client_request *request
 		request->serve = alias_serve_index;
 	else if (kind == ROUTE_SUBJECT && request->at_once)
 		request->at_once = subject_open_at_once(request);
+	else if (kind == ROUTE_SUBJECT && request->message->ask.erases &&
+		 request->message->ask.operation == OPERATION_SCAN)
+		return request->loop != NULL && hold_check_scan(request);
 	return true;
 }

@@ -49,7 +49,8 @@ static void propose(struct node *node, struct hosted *hosted, uint64_t token, co
 static void propose_guarded(
 	struct node *node, struct hosted *hosted, uint64_t token, struct command *command, const struct marker_row *row)
 {
-	const struct request_subject *expected = &pending_subject(pending_find(node, token))->expected;
+	struct pending *pending = pending_find(node, token);
+	const struct request_subject *expected = &pending_subject(pending)->expected;
 	uint8_t claim[SUBJECT_MARKER_SIZE];
 	struct command_guard *guard = &command->guard;
 
@@ -65,7 +66,8 @@ static void propose_guarded(
 		guard->deadline_us = expected->claim_until_us;
 		guard->claim = subject_marker_encode(&marker, claim);
 	}
-	propose(node, hosted, token, command);
+	if (pending_subject(pending)->concern == CONCERN_NONE || !hold_takes_over(node, hosted, pending, command, row))
+		propose(node, hosted, token, command);
 	guard->claim = bytes_of(NULL, 0);
 }
 
@@ -190,6 +192,26 @@ static void queue_job(struct node *node, struct hosted *hosted, uint64_t token, 
 		decide(node, hosted, token, &txn);
 	else
 		finish(node, hosted, token, STATUS_BUSY);
+}
+
+/* The command only carries the name and the guard, until hold_takes_over() replaces it. */
+static void queue_hold_edit(struct node *node, struct client_write *write, const struct command *guarded)
+{
+	uint8_t parts[TXN_PART_HEAD_MAX + KEY_SIZE_MAX];
+	struct packer packer;
+
+	pack_init(&packer, parts, sizeof(parts));
+	txn_part_pack(&(struct txn_part){ .kind = TXN_EXPECT, .key = write->ask->key }, &packer);
+	write->pending->after = hold_edit_keep(write->request);
+	struct command txn = { .kind = COMMAND_TXN,
+		.retry = guarded->retry,
+		.map_epoch = guarded->map_epoch,
+		.value = pack_result(&packer),
+		.guard = guarded->guard };
+	if (write->pending->after != NULL)
+		decide(node, write->hosted, write->token, &txn);
+	else
+		finish(node, write->hosted, write->token, STATUS_BUSY);
 }
 
 static bool cancels(const struct hosted *hosted, struct bytes asked_row, struct bytes queued_row)
@@ -368,6 +390,7 @@ static void write_subject(struct node *node, struct client_write *write, const s
 
 	write->pending->type = &guarded_type;
 	*expected = write->ask->subject;
+	pending_subject(write->pending)->concern = (uint8_t)hold_concern_of(write->ask);
 	if (!allows_claim(node, write))
 		expected->claim_until_us = 0;
 	guarded.guard.kind = GUARD_CLIENT;
@@ -376,6 +399,8 @@ static void write_subject(struct node *node, struct client_write *write, const s
 		finish(node, write->hosted, write->token, STATUS_STALE_MAP);
 	else if (write->ask->operation == OPERATION_SUBJECT_JOB)
 		queue_job(node, write->hosted, write->token, write->ask, subject, &guarded);
+	else if (write->ask->operation == OPERATION_HOLD)
+		queue_hold_edit(node, write, &guarded);
 	else
 		decide(node, write->hosted, write->token, &guarded);
 }

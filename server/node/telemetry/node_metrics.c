@@ -16,6 +16,7 @@
 #include "server/node/ledger/node_ledger.h"
 #include "server/node/outside.h"
 #include "server/node/subject/subject_jobs.h"
+#include "server/node/hold/keeper.h"
 #include "server/node/large/collector.h"
 #include "server/node/placement/rtt.h"
 #include "server/node/telemetry/lag.h"
@@ -86,6 +87,30 @@ static void by_policy(const struct node *node, struct metrics *metrics, enum met
 		metrics_add(metrics, (double)numbers[i], "policy", map->policies[i].name, NULL);
 	if (map->policy_count >= METRICS_POLICIES_MAX || numbers[METRICS_POLICIES_MAX - 1] > 0)
 		metrics_add(metrics, (double)numbers[METRICS_POLICIES_MAX - 1], "policy", "others", NULL);
+}
+
+static void hold_metrics(const struct node *node, struct metrics *metrics)
+{
+	uint64_t subjects[METRICS_POLICIES_MAX] = { 0 }, erasures[METRICS_POLICIES_MAX] = { 0 };
+	bool has_holds = false;
+
+	for (size_t i = 0; i < node_hosted_slots(node); i++) {
+		const struct hosted *hosted = node_hosted_at(node, i);
+
+		if (hosted == NULL || hosted->hold_keeper == NULL)
+			continue;
+		const unsigned slot = policy_slot(node_map_in_force(node), hosted->policy);
+		subjects[slot] += hold_keeper_counts(hosted).subjects;
+		erasures[slot] += hold_keeper_counts(hosted).erasures;
+		has_holds = true;
+	}
+	if (has_holds) {
+		by_policy(node, metrics, METRIC_HELD_SUBJECTS, subjects);
+		by_policy(node, metrics, METRIC_DEFERRED_ERASURES, erasures);
+	} else { /* Other nodes are spared the series. */
+		metrics_family(metrics, METRIC_HELD_SUBJECTS);
+		metrics_family(metrics, METRIC_DEFERRED_ERASURES);
+	}
 }
 
 static bool heard(const struct node *node, uint64_t other)
@@ -362,6 +387,7 @@ void node_metrics(struct node *node, struct node_time time, struct metrics *metr
 	/* The page has these three last, and not in the order of the services' table. */
 	txn_metrics(node, metrics);
 	subject_jobs_metrics(node, metrics);
+	hold_metrics(node, metrics);
 	collectors_metrics(node->collectors, metrics);
 }
 

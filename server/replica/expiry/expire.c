@@ -25,6 +25,7 @@
 #include "replication/group/hlc.h"
 #include "server/replica/feature.h"
 #include "server/replica/feed/capture.h"
+#include "server/replica/hold/holds.h"
 #include "server/replica/large/upload_tracker.h"
 #include "server/replica/txn/intents_internal.h"
 #include "wire/row.h"
@@ -37,8 +38,10 @@ enum {
 	WHEN_SIZE = 8,
 	SLOT_SHIFT = 3, /* the life's eighth */
 };
-#define SLOT_MIN_US ((uint64_t)1 << 20) /* below it the very end will do */
-#define WAIT_US_MAX ((uint64_t)366 * 86400 * 1000000)
+#define SLOT_MIN_US	((uint64_t)1 << 20) /* below it the very end will do */
+#define WAIT_US_MAX	((uint64_t)366 * 86400 * 1000000)
+#define POSTPONE_US_MIN ((uint64_t)1000000)
+#define POSTPONE_US_MAX ((uint64_t)3600 * 1000000)
 
 struct expiring {
 	uint64_t next_us;  /* No value expires before this time. UINT64_MAX: none expires. */
@@ -81,16 +84,16 @@ bool ends_key_read(struct bytes row, uint64_t *when_us, struct bytes *key)
 	return true;
 }
 
-/* Upload rows never expire, but are listed here for the collector. */
-static bool is_upload(struct bytes key)
+/* Upload rows and hold rows never expire, but are listed here for the collector and the keeper of holds. */
+static bool is_listed(struct bytes key)
 {
-	return large_row_of(key) == LARGE_ROW_UPLOAD;
+	return large_row_of(key) == LARGE_ROW_UPLOAD || key_is_hold_row(key);
 }
 
 static uint64_t slot_us(struct bytes key, struct key_state state)
 {
-	if (is_upload(key))
-		return UPLOAD_INDEX_US;
+	if (is_listed(key))
+		return key_is_hold_row(key) ? HOLD_INDEX_US : UPLOAD_INDEX_US;
 	uint64_t written_us = hlc_wall_us(state.version), width_us = SLOT_MIN_US;
 	uint64_t life_us = state.expires_us > written_us ? state.expires_us - written_us : 0;
 	if (life_us >> SLOT_SHIFT < width_us)
@@ -122,7 +125,7 @@ void expire_revisit(struct driver *driver, uint64_t when_us)
 
 void expire_row_written(struct driver *driver, struct change_record *change, const struct row_change *row)
 {
-	if (row->state.expires_us == 0 && !is_upload(row->key))
+	if (row->state.expires_us == 0 && !is_listed(row->key))
 		return;
 	const uint64_t when_us = slot_us(row->key, row->state);
 	ends_put(change->batch, when_us, row->key);
@@ -131,8 +134,8 @@ void expire_row_written(struct driver *driver, struct change_record *change, con
 
 void expire_forget(struct engine_batch *batch, struct bytes key, struct key_state state)
 {
-	if (is_upload(key))
-		ends_delete(batch, UPLOAD_INDEX_US, key);
+	if (is_listed(key))
+		ends_delete(batch, slot_us(key, state), key);
 	if (state.expires_us == 0)
 		return;
 	uint64_t when_us = slot_us(key, state);
@@ -155,8 +158,11 @@ enum status expire_apply(struct driver *driver, struct change_record *change)
 	struct key_state state;
 	if (intents_block_write(driver, change) || feed_capture_holds_expiry(driver, key))
 		return STATUS_OK;
-	const enum status status = apply_find(driver, change, key, &state);
-	if (status == STATUS_OK && expire_reached(state, change))
+	bool preserved = false;
+	enum status status = apply_find(driver, change, key, &state);
+	if (status == STATUS_OK)
+		status = holds_preserve(driver, change, key, &preserved);
+	if (status == STATUS_OK && !preserved && expire_reached(state, change))
 		apply_expire(driver, change, key, state);
 	return status;
 }
@@ -164,7 +170,7 @@ enum status expire_apply(struct driver *driver, struct change_record *change)
 void expire_derive(struct engine_batch *batch, struct bytes key, struct bytes row)
 {
 	struct stored_value stored;
-	if (stored_value_decode(row, &stored) != STATUS_OK || (stored.expires_us == 0 && !is_upload(key)) ||
+	if (stored_value_decode(row, &stored) != STATUS_OK || (stored.expires_us == 0 && !is_listed(key)) ||
 		key.size > ROW_KEY_MAX)
 		return;
 	ends_put(batch, slot_us(key, (struct key_state){ stored.version, stored.expires_us }), key);
@@ -199,12 +205,12 @@ static enum status value_state(struct driver *driver, struct bytes key, struct k
 	return status == STATUS_NOT_FOUND ? STATUS_OK : status;
 }
 
-/* The row is of the value that the key has. */
+/* The row is of the value that the key has. One after the value's end may be from postpone(). */
 static bool is_own(struct bytes key, struct key_state state, uint64_t when_us)
 {
-	if (is_upload(key))
+	if (is_listed(key))
 		return state.version != 0;
-	return state.expires_us != 0 && (when_us == state.expires_us || when_us == slot_us(key, state));
+	return state.expires_us != 0 && (when_us >= state.expires_us || when_us == slot_us(key, state));
 }
 
 static void propose(struct driver *driver, struct look *look, struct bytes key, struct node_time time)
@@ -225,13 +231,15 @@ static void propose(struct driver *driver, struct look *look, struct bytes key, 
 }
 
 /* FQ3: a feed would report the expiry of a copy, although the source may have renewed the key. Or it would report
- * that of an original whose copy lives on. */
+ * that of an original whose copy lives on. LH3: a subject's hold row may arrive after its keys. */
 static bool defer_copy(struct driver *driver, uint64_t when_us, struct bytes key, struct node_time time)
 {
 	const struct driver_owner *owner = driver_owner(driver);
 	struct expiring *expiring = replica_expiry(driver);
 
-	if (!driver_is_raft_leader(driver) || driver_feeds(driver)->count == 0)
+	if (!driver_is_raft_leader(driver) ||
+		(driver_feeds(driver)->count == 0 &&
+			(owner->may_be_held == NULL || !owner->may_be_held(owner->arg, key))))
 		return false;
 	const bool incoming = owner->is_incoming && owner->is_incoming(owner->arg, driver, key);
 	if (!incoming && !feed_capture_holds_expiry(driver, key))
@@ -243,6 +251,18 @@ static bool defer_copy(struct driver *driver, uint64_t when_us, struct bytes key
 	return true;
 }
 
+/* A preserved value is checked again after an eighth of the time since its end. */
+static void postpone(struct look *look, uint64_t when_us, struct bytes key, struct key_state state)
+{
+	const uint64_t share_us = (look->wall_us - state.expires_us) >> SLOT_SHIFT;
+	const uint64_t next_us =
+		look->wall_us + POSTPONE_US_MIN + (share_us < POSTPONE_US_MAX ? share_us : POSTPONE_US_MAX);
+
+	ends_delete(look->batch, when_us, key);
+	ends_put(look->batch, next_us, key);
+	stays(look, next_us);
+}
+
 static enum status row_look(
 	struct driver *driver, struct look *look, uint64_t when_us, struct bytes key, struct node_time time)
 {
@@ -251,7 +271,12 @@ static enum status row_look(
 	if (status != STATUS_OK)
 		return status;
 	if (is_own(key, state, when_us) && state.expires_us <= look->wall_us) {
-		bool first;
+		bool first, preserved;
+		status = holds_preserve(driver, NULL, key, &preserved);
+		if (status == STATUS_OK && preserved)
+			postpone(look, when_us, key, state);
+		if (status != STATUS_OK || preserved)
+			return status;
 		if (defer_copy(driver, when_us, key, time)) {
 			look->locked++;
 			return STATUS_OK;

@@ -26,6 +26,7 @@
 #include "tests/unit/server/txn_parts.h"
 #include "wire/alias.h"
 #include "wire/command_add.h"
+#include "wire/hold.h"
 #include "wire/subject.h"
 #include "wire/txn.h"
 
@@ -42,7 +43,7 @@ static const char rights_file[] = "enabled: true\n"
 				  "  reader@eu-west-1: { grants: { app/: read, cust/1/: read } }\n"
 				  "  writer: { grants: { app/: write, cust/1/: write } }\n"
 				  "  mover: { grants: { cust/: home } }\n"
-				  "  owner: { grants: { app/: [read, write], cust/1/: home } }\n"
+				  "  owner: { grants: { app/: [read, write], cust/1/: [home, hold] } }\n"
 				  "  foreign@us-east-1: { grants: { '': [read, write, home] } }\n"
 				  "  tidy: { grants: { '': [read, write, home], app/: erase } }\n"
 				  "  dpo: { grants: { '': [read, write, home, erase] } }\n"
@@ -74,7 +75,18 @@ static const struct caller {
 #define CERTIFICATES "AUXOrwhofai"
 #define EVERYBODY    CERTIFICATES "gen"
 
-enum target { KEY, ERASED_PREFIX, SECOND_OF_TWO, EXPECTED, ENTRY, ENTRY_DEFAULT_HOME, ENTRY_OTHER_HOME, ALIAS };
+enum target {
+	KEY,
+	ERASED_PREFIX,
+	SECOND_OF_TWO,
+	EXPECTED,
+	ENTRY,
+	ENTRY_DEFAULT_HOME,
+	ENTRY_OTHER_HOME,
+	ALIAS,
+	HOLDS,
+	DEFERRAL
+};
 static const struct operation_row {
 	uint8_t operation;
 	enum target target;
@@ -118,6 +130,10 @@ static const struct operation_row {
 	{ OPERATION_ALIAS_GET, ALIAS, "cust/1", "" },
 	{ OPERATION_ALIAS_LIST, KEY, "cust/1", "r" },
 	{ OPERATION_ALIAS_LIST, KEY, "cust/10", "" },
+	{ OPERATION_GET, HOLDS, "cust/1", "rwho" },
+	{ OPERATION_GET, HOLDS, "cust/10", "h" },
+	{ OPERATION_HOLD, KEY, "cust/1", "o" },
+	{ OPERATION_HOLD, DEFERRAL, "cust/1/name", "w" },
 };
 
 /* Every other verb is for administrators alone, or for nobody if only nodes exchange it. */
@@ -265,6 +281,9 @@ static int tear_down_cluster(void **state)
 
 static struct message request_of(const struct operation_row *row)
 {
+	static const struct hold_edit deferral = { .action = HOLD_DEFER, .kind = DEFERRED_KEY };
+	static const struct hold_edit release = { .action = HOLD_RELEASE, .hold.id = 1 };
+	static uint8_t hold_memory[LARGE_KEY_SIZE];
 	static uint8_t key[SUBJECT_ROW_KEY_MAX], value[256];
 	const struct cluster_map *map = node_map(server->node);
 	const uint64_t policy = map_policy_by_name(map, "one")->id;
@@ -299,7 +318,11 @@ static struct message request_of(const struct operation_row *row)
 	}
 	if (subject_of_key(map, ask->key, &subject) != SUBJECT_KEY_USER)
 		return message;
-	if (row->target == KEY) {
+	if (row->operation == OPERATION_HOLD)
+		ask->value = hold_edit_encode(row->target == DEFERRAL ? &deferral : &release, hold_memory);
+	if (row->target == HOLDS)
+		ask->key = subject_hold_key(subject_shape_of(subject.binding), ask->key, hold_memory);
+	if (row->target == KEY || row->target >= HOLDS) {
 		ask->subject = (struct request_subject){ .id = 1, .generation = 1 };
 		return message;
 	}

@@ -15,6 +15,7 @@
 #include "wire/large.h"
 #include "wire/copy_check_step.h"
 #include "wire/rebuild.h"
+#include "wire/hold.h"
 #include "wire/subject.h"
 
 const struct golden_recording golden_recordings[] = {
@@ -236,6 +237,11 @@ GOLDEN_FORMAT(subject_marker, subject_marker,
 GOLDEN_FORMAT(subject_job, subject_job, pack_slice(out, subject_job_encode(value, (uint8_t[64]){ 0 })),
 	subject_job_decode(bytes, value));
 
+GOLDEN_FORMAT(hold_row, hold_row, pack_slice(out, hold_row_encode(value, (uint8_t[HOLD_ROW_SIZE_MAX]){ 0 })),
+	hold_row_decode(bytes, value) ? STATUS_OK : STATUS_INVALID);
+GOLDEN_FORMAT(hold_edit, hold_edit, pack_slice(out, hold_edit_encode(value, (uint8_t[HOLD_EDIT_SIZE_MAX]){ 0 })),
+	hold_edit_decode(bytes, value) ? STATUS_OK : STATUS_INVALID);
+
 GOLDEN_FORMAT(feed_key, feed_key, pack_slice(out, feed_key_encode(value, (uint8_t[FEED_KEY_MAX]){ 0 })),
 	!feed_key_decode(bytes, value));
 GOLDEN_FORMAT(feed_row, feed_row, feed_row_encode(value, out), !feed_row_decode(bytes, value));
@@ -279,6 +285,9 @@ static void test_subject_rows(void **state)
 	GOLDEN("marker-left", subject_marker, SUBJECT_LEFT, 11, 12, 13, 14, 0, true, 0);
 	GOLDEN("marker-tombstone", subject_marker, SUBJECT_TOMBSTONE, 11, 12, 13, 14, 0, false, 0);
 	GOLDEN("subject-job", subject_job, SUBJECT_JOB_MOVE, 2, SLICE("n"));
+	GOLDEN("hold-row", hold_row, 1, 1, { { 2, 3, true, SLICE("why"), SLICE("who") } },
+		{ { DEFERRED_PREFIX, true, 4, SLICE("n/") } });
+	GOLDEN("hold-edit", hold_edit, HOLD_PLACE, 0, { 0, 3, true, SLICE("why"), SLICE("who") });
 }
 
 GOLDEN_FORMAT(alias_entry, alias_entry,

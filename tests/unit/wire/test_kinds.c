@@ -53,7 +53,8 @@ static void test_an_operation_needs_rights_on_what_it_touches(void **state)
 			[REQUEST_ON_KEY] = writes ? write : read,
 			[REQUEST_ON_PARTS] = RIGHTS_OF_EACH_PART,
 			[REQUEST_ON_PREFIX] = writes ? RIGHTS_UNSTATED : RIGHTS_READ_PREFIX,
-			[REQUEST_ON_SUBJECT] = RIGHTS_HOME_OF_SUBJECT };
+			[REQUEST_ON_SUBJECT] =
+				number == OPERATION_HOLD ? RIGHTS_OF_HOLD_EDIT : RIGHTS_HOME_OF_SUBJECT };
 
 		assert_int_equal(info->rights, rights[info->scope]);
 		assert_int_equal(command_is_write(info->command), writes);

@@ -22,6 +22,7 @@
 #include "server/node/slices/slices.h"
 #include "server/node/verbs.h"
 #include "server/replica/feed/queue.h"
+#include "server/replica/hold/holds.h"
 #include "wire/rebuild.h"
 
 enum { RECORD_WAIT_MS = 1000 }; /* Then a node starts on its replicas, although one still lacks the record. */
@@ -168,6 +169,22 @@ static void await_keys(const struct node *node, struct erase_poll *poll)
 
 		if (hosted != NULL && hosted->closing)
 			await_key(poll, hosted->key_policy, hosted->group);
+	}
+}
+
+/* LH4: a client polls only after the home has accepted its deletes or its job, so this catches a hold that came
+ * between. A hold does not delay the purge of a former home. */
+static void await_release(const struct node *node, struct erase_poll *poll)
+{
+	for (size_t i = 0; i < node_hosted_slots(node) && poll->named && poll->request.kind != ERASE_OLD_HOME; i++) {
+		const struct hosted *hosted = node_hosted_at(node, i);
+		enum hold_level level;
+
+		if (erase_poll_covers(node, poll, hosted) && driver_holds(hosted->driver)->shape_count > 0 &&
+			(!driver_rows_whole(hosted->driver) ||
+				driver_hold_level(hosted->driver, poll->query.known, &level) != STATUS_OK ||
+				level != HOLD_NONE))
+			erase_poll_wait(poll, "shard ", hosted->group, " may have a legal hold on the subject");
 	}
 }
 
@@ -403,6 +420,7 @@ static void work(struct node *node, struct erase_poll *poll, struct erase_start 
 	erase_shards_of(map, &poll->request, &poll->shards);
 	await_keys(node, poll);
 	await_moves(node, poll);
+	await_release(node, poll);
 	if (poll->reason[0] != '\0')
 		return;
 	survey_replicas(node, poll);

@@ -1,0 +1,114 @@
+/* See hold_edit.h. */
+#include "replication/subject/hold_edit.h"
+
+#include <assert.h>
+#include <string.h>
+
+static struct hold_verdict refusal(enum status answer, const char *why)
+{
+	return (struct hold_verdict){ .answer = answer, .why = why };
+}
+
+static bool is_same(const struct hold *a, const struct hold *b)
+{
+	return a->until_us == b->until_us && a->preserves == b->preserves && bytes_equal(a->reason, b->reason) &&
+	       bytes_equal(a->author, b->author);
+}
+
+struct hold_verdict hold_place(struct hold_row *row, const struct hold *hold, uint64_t now_us)
+{
+	uint64_t id = now_us;
+
+	if (hold->until_us != 0 && hold->until_us <= now_us)
+		return refusal(STATUS_INVALID, "the hold's end is in the past");
+	for (uint32_t i = 0; i < row->hold_count; i++) {
+		if (is_same(&row->holds[i], hold))
+			return (struct hold_verdict){ .id = row->holds[i].id };
+		if (row->holds[i].id >= id)
+			id = row->holds[i].id + 1;
+	}
+	if (row->hold_count == HOLDS_MAX)
+		return refusal(STATUS_TOO_LARGE, "the subject already has 16 holds; release one first");
+	row->holds[row->hold_count] = *hold;
+	row->holds[row->hold_count++].id = id;
+	/* A key may be written again during this hold, so an erasure that has begun must start over. */
+	for (uint32_t i = 0; i < row->erasure_count; i++)
+		row->erasures[i].deleted = false;
+	return (struct hold_verdict){ .changed = true, .id = id };
+}
+
+static void remove_hold(struct hold_row *row, uint32_t at)
+{
+	memmove(&row->holds[at], &row->holds[at + 1], (--row->hold_count - at) * sizeof(*row->holds));
+}
+
+struct hold_verdict hold_release(struct hold_row *row, uint64_t id)
+{
+	for (uint32_t i = 0; i < row->hold_count; i++) {
+		if (row->holds[i].id != id)
+			continue;
+		remove_hold(row, i);
+		return (struct hold_verdict){ .changed = true };
+	}
+	return refusal(STATUS_NOT_FOUND, "the subject has no hold with this ID");
+}
+
+static bool includes(const struct deferred_erasure *erasure, enum deferred_kind kind, struct bytes name)
+{
+	if (erasure->kind == DEFERRED_SUBJECT || kind == DEFERRED_SUBJECT)
+		return erasure->kind == DEFERRED_SUBJECT;
+	if (erasure->kind == DEFERRED_PREFIX)
+		return bytes_starts_with(name, erasure->name);
+	return kind == DEFERRED_KEY && bytes_equal(name, erasure->name);
+}
+
+struct hold_verdict hold_defer(struct hold_row *row, enum deferred_kind kind, struct bytes name, uint64_t now_us)
+{
+	struct hold_verdict verdict = refusal(STATUS_HELD, "the subject is under a legal hold; the erasure is "
+							   "deferred, and will run when the last hold has ended");
+	size_t name_bytes = name.size;
+
+	if (row->hold_count == 0)
+		return (struct hold_verdict){ .answer = STATUS_OK };
+	for (uint32_t i = 0; i < row->erasure_count; i++) {
+		if (includes(&row->erasures[i], kind, name))
+			return verdict;
+		name_bytes += row->erasures[i].name.size;
+	}
+	if (kind == DEFERRED_SUBJECT)
+		row->erasure_count = 0;
+	else if (row->erasure_count == DEFERRED_MAX || name_bytes > DEFERRED_NAMES_MAX)
+		return refusal(STATUS_TOO_LARGE, "the subject is under a legal hold, and cannot defer more than 64 "
+						 "erasures with 32 KiB of names; "
+						 "erase the whole subject, or repeat this erasure after the release");
+	row->erasures[row->erasure_count++] =
+		(struct deferred_erasure){ .kind = (uint8_t)kind, .requested_us = now_us, .name = name };
+	verdict.changed = true;
+	return verdict;
+}
+
+bool hold_release_ended(struct hold_row *row, uint64_t now_us)
+{
+	const uint32_t count = row->hold_count;
+
+	for (uint32_t i = count; i-- > 0;)
+		if (row->holds[i].until_us != 0 && row->holds[i].until_us <= now_us)
+			remove_hold(row, i);
+	return row->hold_count < count;
+}
+
+uint64_t hold_next_end_us(const struct hold_row *row)
+{
+	uint64_t next_us = UINT64_MAX;
+
+	for (uint32_t i = 0; i < row->hold_count; i++)
+		if (row->holds[i].until_us != 0 && row->holds[i].until_us < next_us)
+			next_us = row->holds[i].until_us;
+	return next_us;
+}
+
+void hold_drop_first_erasure(struct hold_row *row)
+{
+	assert(row->erasure_count > 0);
+	memmove(row->erasures, row->erasures + 1, --row->erasure_count * sizeof(*row->erasures));
+}

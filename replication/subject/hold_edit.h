@@ -1,0 +1,25 @@
+/* What a request, or the passing of time, does to a subject's hold row. Pure. See docs/internals/holds.md. */
+#ifndef DOMICILE_REPLICATION_SUBJECT_HOLD_EDIT_H
+#define DOMICILE_REPLICATION_SUBJECT_HOLD_EDIT_H
+
+#include "wire/hold.h"
+
+struct hold_verdict {
+	enum status answer; /* Given once the row, changed or not, is committed. */
+	const char *why;    /* NULL if the answer is OK. */
+	bool changed;
+	uint64_t id; /* Of the hold that was placed. */
+};
+
+/* Each of these may be repeated. The row borrows the texts that it takes. */
+struct hold_verdict hold_place(struct hold_row *row, const struct hold *hold, uint64_t now_us);
+struct hold_verdict hold_release(struct hold_row *row, uint64_t id);
+/* HELD: the erasure is in the row. OK: the subject has no hold, so the caller erases now. */
+struct hold_verdict hold_defer(struct hold_row *row, enum deferred_kind kind, struct bytes name, uint64_t now_us);
+
+/* Releases the holds whose end has come, and returns whether there were any. */
+bool hold_release_ended(struct hold_row *row, uint64_t now_us);
+uint64_t hold_next_end_us(const struct hold_row *row); /* UINT64_MAX if no hold has an end. */
+void hold_drop_first_erasure(struct hold_row *row);
+
+#endif

@@ -1,0 +1,445 @@
+/* See keeper.h. A pass visits the shard's hold rows in the order of their index, and takes at most one step for each. A
+ * step expects the row's version and is not awaited: whether it succeeds or fails, another pass follows. */
+#include "server/node/hold/keeper.h"
+
+#include "base/time_units.h"
+#include "replication/subject/hold_edit.h"
+#include "server/node/backup/records.h"
+#include "server/node/core.h"
+#include "server/node/health/probes.h"
+#include "server/node/node_job.h"
+#include "server/node/restore/fence.h"
+#include "server/node/subject/hold_rows.h"
+#include "server/node/subject/request.h"
+#include "server/node/subject/subject_rows.h"
+#include "server/replica/hold/holds.h"
+
+enum {
+	PAGE_ROWS = 32,
+	PASS_GAP_MS = 250, /* Between two passes, */
+	PASS_RESTS = 4,	   /* plus this many times the duration of the first. */
+	CLOCK_POLL_S = 60, /* The wall clock may be corrected, so the next end is compared with it this often. */
+	DELETES_MAX = 128, /* Keys in one step. */
+	STEP_PARTS_SIZE_MAX = HOLD_PARTS_SIZE_MAX + DELETES_MAX * (TXN_PART_HEAD_MAX + KEY_SIZE_MAX),
+};
+
+/* Exists once a replica that leads has had a hold row. */
+struct hold_keeper {
+	bool leads;	      /* As last seen. */
+	bool wanted;	      /* Another pass must start, at start_ns or later. */
+	uint64_t start_ns;    /* During a pass, when it began. */
+	uint64_t next_end_us; /* The earliest end of a hold that the last pass saw, or UINT64_MAX. */
+	struct hold_counts counts;
+
+	/* The running pass. */
+	struct row_reader *page; /* Entries of the index; NULL between passes. */
+	uint32_t position;	 /* Of the next entry in the page. */
+	struct hold_counts counting;
+	struct row_reader *keys; /* Keys under the prefix that the row at `position` erases, or NULL. */
+	uint64_t keys_version;	 /* Of that row, when the read of the keys began. */
+	uint64_t keys_epoch;	 /* Of the map at that time. */
+};
+
+/* One hold row while the keeper looks at it. */
+struct visit {
+	struct node *node;
+	struct hosted *hosted;
+	struct hold_keeper *keeper;
+	struct bytes name; /* The subject's. */
+	struct subject subject;
+	struct stored_holds holds;
+	uint64_t map_epoch;
+	struct packer parts;
+};
+
+static void wake(struct node *node, uint64_t at_ns)
+{
+	node_wake(node, SERVICE_ID(hold_keepers), at_ns);
+}
+
+struct hold_counts hold_keeper_counts(const struct hosted *hosted)
+{
+	return hosted->hold_keeper != NULL && hosted->hold_keeper->leads ? hosted->hold_keeper->counts
+									 : (struct hold_counts){ 0 };
+}
+
+/* --- steps -------------------------------------------------------------------------------------------------- */
+
+static void step_proposed(
+	struct node *node, struct hosted *hosted, struct pending *pending, const struct driver_outcome *outcome)
+{
+	(void)hosted;
+	(void)outcome;
+	pending_release(node, pending);
+}
+
+static const struct pending_type step_type = { .kind = PENDING_INTERNAL, .proposed = step_proposed };
+
+/* Adds the row to the parts. The guard keeps the step out of a copy that is not the valid one. */
+static void propose(struct visit *visit, bool changed)
+{
+	uint8_t memory[SUBJECT_ROW_KEY_MAX];
+	const struct bytes key = subject_row_key(&visit->subject, SUBJECT_ROW_MARKER, memory);
+	struct marker_row marker;
+	uint64_t token;
+
+	hold_rows_pack(&visit->holds, changed, &visit->parts);
+	assert(!visit->parts.overflow);
+	if (marker_in_effect(visit->hosted, key, true, &marker) != STATUS_OK || marker.marker.state != SUBJECT_OPEN ||
+		pending_take(visit->node, &step_type, &token) == NULL)
+		return;
+	driver_propose(visit->hosted->driver,
+		&(struct command){ .kind = COMMAND_TXN,
+			.map_epoch = visit->map_epoch,
+			.value = pack_result(&visit->parts),
+			.guard = { .kind = GUARD_CLIENT, .marker = key, .version = marker.version } },
+		0, token, node_time(visit->node));
+	node_touch(visit->node, visit->hosted);
+}
+
+/* LH2: the job row is written in the transaction that finds no hold. From then on, none can be placed. */
+static void queue_subject_erasure(struct visit *visit)
+{
+	const struct subject_job job = { .kind = SUBJECT_JOB_ERASE, .name = visit->name };
+	uint8_t key[SUBJECT_ROW_KEY_MAX], value[SUBJECT_JOB_HEAD_SIZE + KEY_SIZE_MAX];
+
+	txn_part_pack(&(struct txn_part){ .kind = TXN_PUT,
+			      .key = subject_row_key(&visit->subject, SUBJECT_ROW_JOB, key),
+			      .value = subject_job_encode(&job, value) },
+		&visit->parts);
+	visit->holds.row.erasure_count = 0;
+	propose(visit, true);
+}
+
+static void pack_delete(struct visit *visit, struct bytes key)
+{
+	txn_part_pack(&(struct txn_part){ .kind = TXN_DELETE, .key = key }, &visit->parts);
+}
+
+static void keys_read(void *node)
+{
+	wake(node, 0);
+}
+
+static void start_reading_keys(struct visit *visit, struct bytes prefix, struct bytes after)
+{
+	struct row_reader *keys = visit->keeper->keys = subject_read_new(READ_KEYS);
+
+	if (keys == NULL)
+		return;
+	subject_read_notify(keys, keys_read, visit->node);
+	subject_read_start(keys, visit->node, visit->hosted, &prefix, after);
+	wake(visit->node, 0);
+}
+
+/* Deletes the first keys under the prefix. The collector then removes the chunks of large values. The step has the map
+ * epoch of the read, so it fails if the subject's hash range has left and come back since (J9). */
+static void delete_prefix(struct visit *visit, struct deferred_erasure *erasure)
+{
+	struct hold_keeper *keeper = visit->keeper;
+	struct row_reader *keys = keeper->keys;
+	uint32_t count = 0, seen = 0;
+
+	if (keys == NULL) {
+		keeper->keys_version = visit->holds.version;
+		keeper->keys_epoch = visit->map_epoch;
+		start_reading_keys(visit, erasure->name, bytes_of(NULL, 0));
+		return;
+	}
+	keeper->keys = NULL;
+	for (; seen < keys->count && count < DELETES_MAX; seen++) {
+		if (key_is_internal(buffer_bytes(keys->rows[seen].key)))
+			continue;
+		pack_delete(visit, buffer_bytes(keys->rows[seen].key));
+		count++;
+	}
+	const bool valid = keys->job.status == STATUS_OK && keeper->keys_version == visit->holds.version;
+
+	erasure->deleted = seen == keys->count && keys->last == NULL;
+	visit->map_epoch = keeper->keys_epoch;
+	if (valid && count == 0 && !erasure->deleted)
+		start_reading_keys(visit, erasure->name, buffer_bytes(keys->last));
+	else if (valid)
+		propose(visit, erasure->deleted);
+	subject_read_free(keys);
+}
+
+/* The record's ID depends on the row's version, so that each erasure has its own, and a new leader finds it. */
+static void record_erasure(struct visit *visit, const struct deferred_erasure *erasure)
+{
+	const struct cluster_map *map = node_map_in_force(visit->node);
+	const struct map_binding *binding = visit->subject.binding;
+	const bool is_prefix = erasure->kind == DEFERRED_PREFIX;
+	struct exclusion_record record = { .item = { .kind = is_prefix ? EXCLUSION_PREFIX : EXCLUSION_KEY,
+						   .prefix_size = is_prefix ? (uint32_t)erasure->name.size : 0,
+						   .hash = hash_keyed(erasure->name, map->hash_secret),
+						   .origin = exclusion_origin_of(map) },
+		.policy_count = binding->among_count };
+	const uint64_t salt = htole64(visit->holds.version);
+	uint8_t memory[1 + RECORD_ROW_SIZE_MAX];
+	struct packer step;
+
+	memcpy(record.policies, binding->among, binding->among_count * sizeof(*binding->among));
+	pack_init(&step, memory, sizeof(memory));
+	pack_u8(&step, RECORDS_ADD);
+	erasure_record_pack(&record, bytes_of(&salt, sizeof(salt)), &step);
+	restore_fence_note(visit->node, &record.item);
+	if (!erasure_records_held(visit->hosted, pack_result(&step))) {
+		erasure_records_submit(visit->node, visit->hosted, pack_result(&step));
+		return;
+	}
+	hold_drop_first_erasure(&visit->holds.row);
+	propose(visit, true);
+}
+
+/* LH4: a deferred erasure gets its record only after its keys were deleted in a transaction that found no hold. */
+static void continue_erasure(struct visit *visit)
+{
+	struct deferred_erasure *erasure = &visit->holds.row.erasures[0];
+
+	if (erasure->kind == DEFERRED_SUBJECT) {
+		queue_subject_erasure(visit);
+	} else if (erasure->deleted) {
+		record_erasure(visit, erasure);
+	} else if (erasure->kind == DEFERRED_PREFIX) {
+		delete_prefix(visit, erasure);
+	} else {
+		pack_delete(visit, erasure->name);
+		erasure->deleted = true;
+		propose(visit, true);
+	}
+}
+
+/* LH5: no replica compares a hold's end with a version or a clock. A hold lasts until an entry removes it, and a leader
+ * proposes that only with a time that a majority of the nodes has confirmed. */
+static void take_step(struct visit *visit)
+{
+	struct hold_row *row = &visit->holds.row;
+	struct buffer *parts = buffer_new(STEP_PARTS_SIZE_MAX);
+
+	visit->keeper->wanted = true;
+	if (parts == NULL)
+		return;
+	pack_init(&visit->parts, parts->data, parts->size);
+	if (row->hold_count == 0)
+		continue_erasure(visit);
+	else if (probes_clock_is_confirmed(visit->node) && hold_release_ended(row, node_time(visit->node).wall_us))
+		propose(visit, true);
+	buffer_unref(parts);
+}
+
+/* --- passes ------------------------------------------------------------------------------------------------- */
+
+static struct bytes key_of_entry(const struct buffer *entry)
+{
+	const size_t skip = hold_index_prefix().size;
+
+	return bytes_of(entry->data + skip, entry->size - skip);
+}
+
+static void count_row(struct hold_keeper *keeper, const struct hold_row *row)
+{
+	keeper->counting.subjects += row->hold_count > 0;
+	keeper->counting.erasures += row->erasure_count;
+	if (hold_next_end_us(row) < keeper->next_end_us)
+		keeper->next_end_us = hold_next_end_us(row);
+}
+
+/* If it leaves keeper->keys set, the row is visited again when that read has ended. */
+static void visit_row(struct node *node, struct hosted *hosted, struct bytes key)
+{
+	const struct cluster_map *map = node_map_in_force(node);
+	const struct map_shard *shard = map_shard_find(map, hosted->group);
+	struct hold_keeper *keeper = hosted->hold_keeper;
+	struct visit visit = { node, hosted, keeper, key_owner(key), .map_epoch = map->epoch };
+	const struct hold_row *row = &visit.holds.row;
+
+	if (subject_of_key(map, key, &visit.subject) != SUBJECT_KEY_USER || shard == NULL ||
+		!map_shard_has(shard, visit.subject.hash.low) ||
+		hold_rows_read(hosted, visit.subject.binding, key, &visit.holds) != STATUS_OK) {
+		keeper->wanted = true; /* The map is behind, or a sweep is about to delete the row. */
+	} else {
+		if (keeper->keys == NULL)
+			count_row(keeper, row);
+		if (row->hold_count == 0 ? row->erasure_count > 0 : hold_next_end_us(row) <= node_time(node).wall_us)
+			take_step(&visit);
+	}
+	buffer_unref(visit.holds.stored);
+}
+
+/* Also reads the row, so that the event loop finds it in the cache. */
+static enum status keep_entry(void *reader, struct bytes entry, struct bytes value)
+{
+	struct found_row *found = row_reader_add(reader, entry);
+
+	(void)value;
+	return found != NULL ? row_reader_get(reader, key_of_entry(found->key), &found->row) : STATUS_NO_MEMORY;
+}
+
+static enum status read_page(void *arg)
+{
+	struct row_reader *page = arg;
+
+	return row_reader_scan(page, page->job.iter, (struct row_limits){ .kept_rows = PAGE_ROWS }, keep_entry, page);
+}
+
+static void page_read(void *arg)
+{
+	struct row_reader *page = arg;
+
+	wake(page->job.node, 0);
+	(void)pool_job_released(&page->job);
+}
+
+static void page_destroy(void *page)
+{
+	row_reader_clear(page);
+	free(page);
+}
+
+static const struct pool_job_type page_type = { .run = read_page, .done = page_read };
+
+static void drop_reads(struct hold_keeper *keeper)
+{
+	if (keeper->page != NULL)
+		pool_job_release(&keeper->page->job, page_destroy, keeper->page);
+	subject_read_free(keeper->keys);
+	keeper->page = keeper->keys = NULL;
+}
+
+static void end_pass(struct node *node, struct hold_keeper *keeper, bool complete)
+{
+	const uint64_t now_ns = node_now_ns(node);
+
+	drop_reads(keeper);
+	if (complete)
+		keeper->counts = keeper->counting;
+	keeper->wanted = keeper->wanted || !complete;
+	keeper->start_ns = now_ns + PASS_GAP_MS * MS_NS + PASS_RESTS * (now_ns - keeper->start_ns);
+}
+
+/* Replaces the page with the one after it. */
+static void start_page(struct node *node, struct hosted *hosted)
+{
+	struct hold_keeper *keeper = hosted->hold_keeper;
+	struct row_reader *page = calloc(1, sizeof(*page));
+	const struct bytes after = buffer_bytes(keeper->page != NULL ? keeper->page->last : NULL);
+
+	if (page == NULL || engine_iter_open(driver_engine(hosted->driver), ENGINE_SPACE_ENDS, hold_index_prefix(),
+				    after, &page->job.iter) != STATUS_OK) {
+		free(page);
+		end_pass(node, keeper, false);
+		return;
+	}
+	drop_reads(keeper);
+	keeper->page = page;
+	keeper->position = 0;
+	node_job_start(&page->job, node, hosted, &page_type, page);
+}
+
+static void continue_pass(struct node *node, struct hosted *hosted)
+{
+	struct hold_keeper *keeper = hosted->hold_keeper;
+	const struct row_reader *page = keeper->page;
+
+	if (!pool_job_ended(&page->job) || (keeper->keys != NULL && !pool_job_ended(&keeper->keys->job)))
+		return;
+	for (; page->job.status == STATUS_OK && keeper->position < page->count; keeper->position++) {
+		const struct row_reader *ended = keeper->keys;
+
+		visit_row(node, hosted, key_of_entry(page->rows[keeper->position].key));
+		if (keeper->keys != NULL && keeper->keys != ended)
+			return;
+		subject_read_free(keeper->keys); /* The row no longer needs it. */
+		keeper->keys = NULL;
+	}
+	if (page->job.status == STATUS_OK && page->last != NULL)
+		start_page(node, hosted);
+	else
+		end_pass(node, keeper, page->job.status == STATUS_OK);
+}
+
+static void schedule_pass(struct node *node, struct hosted *hosted)
+{
+	struct hold_keeper *keeper = hosted->hold_keeper;
+	const uint64_t now_ns = node_now_ns(node), now_us = node_time(node).wall_us;
+
+	if (!keeper->wanted && keeper->next_end_us > now_us) {
+		const uint64_t left_us = keeper->next_end_us - now_us, most_us = CLOCK_POLL_S * SECOND_US;
+
+		if (keeper->next_end_us != UINT64_MAX)
+			wake(node, now_ns + (left_us < most_us ? left_us : most_us) * 1000);
+		return;
+	}
+	if (keeper->start_ns <= now_ns) {
+		keeper->wanted = false;
+		keeper->start_ns = now_ns;
+		keeper->next_end_us = UINT64_MAX;
+		keeper->counting = (struct hold_counts){ 0 };
+		start_page(node, hosted);
+	}
+	if (keeper->page == NULL)
+		wake(node, keeper->start_ns);
+}
+
+static void run_keeper(struct node *node, struct hosted *hosted)
+{
+	struct hold_keeper *keeper = hosted->hold_keeper;
+
+	if (!keeper->leads || !subject_shard_is_usable(hosted) ||
+		engine_install_pending(driver_engine(hosted->driver))) {
+		drop_reads(keeper);
+		keeper->wanted = true;
+		if (keeper->leads)
+			wake(node, node_now_ns(node) + PASS_GAP_MS * MS_NS);
+		return;
+	}
+	if (keeper->page != NULL)
+		continue_pass(node, hosted);
+	if (keeper->page == NULL)
+		schedule_pass(node, hosted);
+}
+
+static void keepers_run(struct node *node)
+{
+	for (size_t i = 0; i < node_hosted_slots(node); i++) {
+		struct hosted *hosted = node_hosted_at(node, i);
+
+		if (hosted != NULL && hosted->hold_keeper != NULL)
+			run_keeper(node, hosted);
+	}
+}
+
+static void keeper_notice(struct node *node, struct hosted *hosted)
+{
+	struct holds *holds = driver_holds(hosted->driver);
+
+	if (holds->shape_count == 0)
+		return;
+	const bool leads = driver_leads(hosted->driver);
+
+	if (hosted->hold_keeper == NULL && leads)
+		hosted->hold_keeper = calloc(1, sizeof(*hosted->hold_keeper));
+	struct hold_keeper *keeper = hosted->hold_keeper;
+
+	if (keeper == NULL || (keeper->leads == leads && !holds->changed))
+		return;
+	holds->changed = false;
+	keeper->leads = leads;
+	keeper->wanted = true;
+	wake(node, 0);
+}
+
+static void keeper_drop(struct hosted *hosted)
+{
+	if (hosted->hold_keeper != NULL)
+		drop_reads(hosted->hold_keeper);
+	free(hosted->hold_keeper);
+	hosted->hold_keeper = NULL;
+}
+
+const struct service hold_keepers_service = {
+	.woken = keepers_run,
+	.replica_turned = keeper_notice,
+	.replica_close = keeper_drop,
+};

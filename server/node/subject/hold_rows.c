@@ -1,0 +1,42 @@
+/* See hold_rows.h. */
+#include "server/node/subject/hold_rows.h"
+
+#include "server/node/core.h"
+#include "server/replica/hold/holds.h"
+
+enum status hold_rows_read(
+	const struct hosted *hosted, const struct map_binding *binding, struct bytes key, struct stored_holds *holds)
+{
+	const struct bytes row_key = subject_hold_key(subject_shape_of(binding), key, holds->key);
+	struct stored_value stored;
+
+	assert(row_key.size > 0);
+	holds->row.hold_count = holds->row.erasure_count = 0;
+	holds->version = 0;
+	holds->stored = NULL;
+	if (driver_holds(hosted->driver)->shape_count == 0)
+		return STATUS_OK;
+	const enum status status =
+		engine_get(driver_engine(hosted->driver), ENGINE_SPACE_KEYS, row_key, &holds->stored);
+	if (status != STATUS_OK)
+		return status == STATUS_NOT_FOUND ? STATUS_OK : status;
+	if (stored_value_decode(buffer_bytes(holds->stored), &stored) != STATUS_OK ||
+		!hold_row_decode(stored.value, &holds->row))
+		return STATUS_CORRUPT;
+	holds->version = stored.version;
+	return STATUS_OK;
+}
+
+void hold_rows_pack(const struct stored_holds *holds, bool changed, struct packer *parts)
+{
+	const struct bytes key = bytes_of(holds->key, sizeof(holds->key));
+	uint8_t value[HOLD_ROW_SIZE_MAX];
+
+	txn_part_pack(&(struct txn_part){ .kind = TXN_EXPECT, .key = key, .version = holds->version }, parts);
+	if (changed && holds->row.hold_count + holds->row.erasure_count == 0)
+		txn_part_pack(&(struct txn_part){ .kind = TXN_DELETE, .key = key }, parts);
+	else if (changed)
+		txn_part_pack(
+			&(struct txn_part){ .kind = TXN_PUT, .key = key, .value = hold_row_encode(&holds->row, value) },
+			parts);
+}

@@ -1,0 +1,291 @@
+/* Requests that change a subject's holds, and erasures that meet them. Each is decided against the hold row at the time
+ * when its guard is taken from the marker. See docs/internals/holds.md.
+ *
+ * LH2: placing a hold rewrites the marker. An erasure that was decided without the hold therefore fails its guard, and
+ * is decided again. The rewrite also waits for prepared transactions, and makes a running move start over (LH3). */
+#include "replication/subject/hold_edit.h"
+#include "server/node/gateway/write.h"
+#include "server/node/subject/hold_rows.h"
+#include "server/node/subject/request.h"
+#include "server/replica/duplicates.h"
+#include "server/replica/hold/holds.h"
+#include "wire/large.h"
+
+enum {
+	EDIT_PARTS_SIZE_MAX = HOLD_PARTS_SIZE_MAX + 2 * (TXN_PART_HEAD_MAX + SUBJECT_ROW_KEY_MAX) + SUBJECT_MARKER_SIZE
+};
+
+/* A current client answers this with a HOLD_DEFER, so only the users of older ones read it. */
+static const char refused_erasure[] =
+	"the subject is under a legal hold; repeat the erasure after its release, or with "
+	"a current domctl or library, which defers it";
+
+/* --- admission ---------------------------------------------------------------------------------------------- */
+
+static enum status check_edit(const struct node *node, const struct message_request *ask, const char **why)
+{
+	struct subject subject;
+	struct hold_edit edit;
+	const struct cluster_map *map = node_map_in_force(node);
+
+	*why = "the request for a hold is malformed";
+	if (!hold_edit_decode(ask->value, &edit) || edit.kind == DEFERRED_SUBJECT)
+		return STATUS_INVALID;
+	*why = "only subjects have holds, and no subject binding covers the name";
+	if (edit.kind == DEFERRED_PREFIX ? subject_of_prefix(map, ask->key, &subject)
+					 : subject_of_key(map, ask->key, &subject) == SUBJECT_KEY_USER)
+		return STATUS_OK;
+	return map->epoch < ask->map_epoch ? STATUS_BUSY : STATUS_INVALID;
+}
+
+const struct request_handler HANDLER_OF(OPERATION_HOLD) = { .check = check_edit, .serve = gateway_serve_write };
+
+/* Whether a restore writes the row where the subject's binding puts it, and only if it is absent. */
+static bool is_restored_row(const struct cluster_map *map, const struct txn_part *part, const struct txn_part *previous)
+{
+	uint8_t key[LARGE_KEY_SIZE];
+	struct subject subject;
+	struct hold_row row;
+
+	return part->kind == TXN_PUT && previous->kind == TXN_EXPECT && previous->version == 0 &&
+	       bytes_equal(previous->key, part->key) && part->expires_us == 0 && hold_row_decode(part->value, &row) &&
+	       subject_of_key(map, part->key, &subject) == SUBJECT_KEY_USER &&
+	       bytes_equal(subject_hold_key(subject_shape_of(subject.binding), part->key, key), part->key);
+}
+
+const char *hold_rows_refusal(const struct cluster_map *map, const struct message_request *ask)
+{
+	struct txn_part part, previous = { 0 };
+	struct unpacker parts;
+
+	if (ask->value.size < LARGE_KEY_SIZE)
+		return NULL;
+	for (unpack_init(&parts, ask->value); txn_part_next(&parts, &part); previous = part) {
+		if (!key_is_hold_row(part.key))
+			continue;
+		if (ask->restore_version == 0)
+			return "the key is reserved for holds; use dom_subject_hold or dom_subject_release";
+		if (!map_feature(map, FEATURE_HOLDS))
+			return HOLDS_NEED_LEVEL;
+		if (part.kind != TXN_EXPECT && !is_restored_row(map, &part, &previous))
+			return "a legal hold needs the subject binding that it was placed under";
+	}
+	return NULL;
+}
+
+bool hold_check_scan(const struct client_request *request)
+{
+	struct driver *driver = request->hosted->driver;
+	enum hold_level level;
+
+	if (driver_holds(driver)->shape_count == 0)
+		return true;
+	if (!driver_rows_whole(driver) || driver_hold_level(driver, request->message->ask.key, &level) != STATUS_OK)
+		return request_busy(request, BUSY_BEHIND, "the replica cannot read the subject's holds; retry shortly");
+	return level == HOLD_NONE || request_refuse(request, STATUS_HELD, refused_erasure);
+}
+
+/* Released clients do not mark an erasure's deletes. But they write the key's LARGE_ERASURE row before they ask for an
+ * erasure record. */
+enum hold_concern hold_concern_of(const struct message_request *ask)
+{
+	struct txn_part first;
+
+	if (ask->operation == OPERATION_HOLD)
+		return CONCERN_EDITS;
+	if (ask->operation == OPERATION_SUBJECT_JOB)
+		return ask->version == 0 ? CONCERN_ERASES_SUBJECT : CONCERN_NONE;
+	if (ask->operation != OPERATION_TXN)
+		return ask->erases ? CONCERN_ERASES_KEY : CONCERN_NONE;
+	return ask->value.size >= LARGE_KEY_SIZE && txn_part_at(ask->value, 0, &first) && first.kind == TXN_PUT &&
+			       large_is_erasure(first.key)
+		       ? CONCERN_ERASES_KEY
+		       : CONCERN_NONE;
+}
+
+struct buffer *hold_edit_keep(const struct client_request *request)
+{
+	uint8_t encoded[HOLD_EDIT_SIZE_MAX];
+	struct hold_edit edit;
+
+	if (!hold_edit_decode(request->message->ask.value, &edit))
+		return NULL;
+	edit.hold.author = bytes_text(request->actor->principal);
+	return buffer_copy(hold_edit_encode(&edit, encoded));
+}
+
+/* --- deciding ----------------------------------------------------------------------------------------------- */
+
+/* What the client is told if the proposal succeeds. */
+struct promised_answer {
+	const char *why;
+	uint64_t id;
+	enum status status;
+};
+PRIVATE_PART(promised_answer, struct promised_answer, struct pending, own)
+
+static void answer(struct node *node, struct pending *pending, struct promised_answer promised)
+{
+	struct message reply;
+
+	pending_answered(pending, promised.status);
+	gateway_reply_begin(node, &reply, pending->request, promised.status);
+	reply.reply.version = promised.id;
+	reply.reply.detail = bytes_text(promised.why);
+	node_reply(node, pending->connection, &reply);
+	pending_release(node, pending);
+}
+
+static void answer_busy(struct node *node, struct pending *pending)
+{
+	answer(node, pending,
+		(struct promised_answer){ "the subject or its holds are changing; retry shortly", 0, STATUS_BUSY });
+}
+
+static void edit_proposed(
+	struct node *node, struct hosted *hosted, struct pending *pending, const struct driver_outcome *outcome)
+{
+	if (outcome->status == STATUS_OK)
+		answer(node, pending, *promised_answer(pending));
+	else if (outcome->status == STATUS_CONFLICT || outcome->status == STATUS_NOT_HOME)
+		answer_busy(node, pending);
+	else
+		gateway_answer_write(node, hosted, pending, outcome);
+}
+
+static const struct pending_type edit_type = { .kind = PENDING_WRITE, .proposed = edit_proposed };
+
+/* One request while it is decided. */
+struct hold_decision {
+	struct node *node;
+	struct hosted *hosted;
+	struct pending *pending;
+	const struct command *command; /* With its guard. */
+	struct bytes name;	       /* The key, prefix or subject that the request names. */
+	struct subject subject;
+	struct stored_holds holds;
+	struct packer parts;
+};
+
+/* Packs the expectation that the job row stays as it is. CONFLICT: it is that of an erasure, which precedes the hold.
+ */
+static enum status expect_no_erasure(struct hold_decision *decision)
+{
+	uint8_t memory[SUBJECT_ROW_KEY_MAX];
+	const struct bytes key = subject_row_key(&decision->subject, SUBJECT_ROW_JOB, memory);
+	struct stored_value stored = { 0 };
+	struct subject_job job = { 0 };
+	struct buffer *row = NULL;
+	enum status status = engine_get(driver_engine(decision->hosted->driver), ENGINE_SPACE_KEYS, key, &row);
+
+	if (status == STATUS_OK && (status = stored_value_decode(buffer_bytes(row), &stored)) == STATUS_OK)
+		status = subject_job_decode(stored.value, &job);
+	buffer_unref(row);
+	if (status != STATUS_OK && status != STATUS_NOT_FOUND)
+		return STATUS_BUSY;
+	txn_part_pack(
+		&(struct txn_part){ .kind = TXN_EXPECT, .key = key, .version = stored.version }, &decision->parts);
+	return job.kind == SUBJECT_JOB_ERASE ? STATUS_CONFLICT : STATUS_OK;
+}
+
+static struct hold_verdict place(
+	struct hold_decision *decision, const struct hold *hold, const struct marker_row *marker)
+{
+	const struct command_guard *guard = &decision->command->guard;
+	const enum status status = expect_no_erasure(decision);
+	uint8_t value[SUBJECT_MARKER_SIZE];
+
+	if (status != STATUS_OK)
+		return (struct hold_verdict){ .answer = status, .why = status_text(status) };
+	const struct hold_verdict verdict = hold_place(&decision->holds.row, hold, node_time(decision->node).wall_us);
+
+	if (verdict.changed && guard->claim.size == 0) /* LH2. A claim writes the marker anyway. */
+		txn_part_pack(&(struct txn_part){ .kind = TXN_PUT,
+				      .key = guard->marker,
+				      .value = subject_marker_encode(&marker->marker, value) },
+			&decision->parts);
+	return verdict;
+}
+
+static struct hold_verdict judge(struct hold_decision *decision, const struct marker_row *marker)
+{
+	const uint64_t now_us = node_time(decision->node).wall_us;
+	struct hold_row *row = &decision->holds.row;
+	struct hold_edit edit;
+
+	if (pending_subject(decision->pending)->concern == CONCERN_ERASES_SUBJECT)
+		return hold_defer(row, DEFERRED_SUBJECT, decision->name, now_us);
+	const bool decoded = hold_edit_decode(buffer_bytes(decision->pending->after), &edit);
+
+	assert(decoded); /* hold_edit_keep() has encoded it. */
+	if (edit.action == HOLD_PLACE)
+		return place(decision, &edit.hold, marker);
+	if (edit.action == HOLD_DEFER)
+		return hold_defer(row, edit.kind, decision->name, now_us);
+	const struct hold_verdict verdict = hold_release(row, edit.hold.id);
+
+	/* An earlier copy of the request may have released it. */
+	return verdict.answer == STATUS_NOT_FOUND && decision->command->retry ? (struct hold_verdict){ 0 } : verdict;
+}
+
+/* Even a verdict that changes nothing is logged, because the row that it rests on may be stale. */
+static void propose_verdict(struct hold_decision *decision, const struct marker_row *marker)
+{
+	struct pending *pending = decision->pending;
+	struct buffer *parts = buffer_new(EDIT_PARTS_SIZE_MAX);
+
+	if (parts == NULL) {
+		answer_busy(decision->node, pending);
+		return;
+	}
+	pack_init(&decision->parts, parts->data, parts->size);
+	const struct hold_verdict verdict = judge(decision, marker);
+
+	hold_rows_pack(&decision->holds, verdict.changed, &decision->parts);
+	assert(!decision->parts.overflow);
+	pending->type = &edit_type;
+	*promised_answer(pending) = (struct promised_answer){ verdict.why, verdict.id, verdict.answer };
+	pending->propose(decision->node, decision->hosted, pending_token(decision->node, pending),
+		&(struct command){ .kind = COMMAND_TXN,
+			.map_epoch = decision->command->map_epoch,
+			.value = pack_result(&decision->parts),
+			.guard = decision->command->guard });
+	buffer_unref(parts);
+}
+
+static struct bytes name_of(const struct pending *pending, const struct command *command)
+{
+	struct subject_job job;
+	struct txn_part first;
+
+	if (pending_subject(pending)->concern == CONCERN_ERASES_SUBJECT)
+		return subject_job_decode(buffer_bytes(pending->after), &job) == STATUS_OK ? job.name : command->key;
+	return command->kind == COMMAND_TXN && txn_part_at(command->value, 0, &first) ? key_owner(first.key)
+										      : command->key;
+}
+
+bool hold_takes_over(struct node *node, struct hosted *hosted, struct pending *pending, const struct command *command,
+	const struct marker_row *marker)
+{
+	const enum hold_concern concern = pending_subject(pending)->concern;
+	struct driver_outcome outcome;
+
+	if (concern != CONCERN_EDITS && driver_holds(hosted->driver)->shape_count == 0)
+		return false;
+	struct hold_decision decision = { node, hosted, pending, command, .name = name_of(pending, command) };
+	bool takes_over = true;
+
+	if (subject_of_key(node_map_in_force(node), decision.name, &decision.subject) != SUBJECT_KEY_USER ||
+		hold_rows_read(hosted, decision.subject.binding, decision.name, &decision.holds) != STATUS_OK)
+		answer_busy(node, pending);
+	else if (concern != CONCERN_EDITS && decision.holds.row.hold_count == 0)
+		takes_over = false;
+	else if (concern != CONCERN_ERASES_KEY)
+		propose_verdict(&decision, marker);
+	else if (driver_recorded_outcome(hosted->driver, command, &outcome))
+		gateway_answer_write(node, hosted, pending, &outcome);
+	else
+		answer(node, pending, (struct promised_answer){ refused_erasure, 0, STATUS_HELD });
+	buffer_unref(decision.holds.stored);
+	return takes_over;
+}

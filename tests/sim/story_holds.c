@@ -1,0 +1,471 @@
+/* Legal holds: rules LH1 to LH5 in docs/internals/holds.md. The invariant is that no operation removes held data.
+ * Clients use the product's routing, and the checks read what a client would. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/time_units.h"
+#include "server/replica/erasure/records.h"
+#include "tests/sim/backup_read.h"
+#include "tests/sim/eraser.h"
+#include "tests/sim/found.h"
+#include "tests/sim/restore_job.h"
+#include "tests/sim/story.h"
+#include "tests/sim/subject_rig.h"
+#include "wire/hold.h"
+#include "wire/large.h"
+
+/* Only an erasure ever removes the first key. The second has a TTL. */
+enum { KEY_KEPT, KEY_EXPIRING, KEYS = 4 };
+enum { SUBJECTS = 6, ROUNDS = 3, FAULTS = 4, TEXT_MAX = 48, ATTACK_MS = 60, TTL_S = 4, PATIENCE_MS = 90000 };
+
+struct customer {
+	unsigned number;
+	bool preserves;
+	uint64_t hold;		 /* Its ID; 0 until it is placed. */
+	uint64_t versions[KEYS]; /* As read after that; 0 if the key was absent. */
+};
+
+/* A request that was sent while its subject had a hold. */
+struct attack {
+	struct sim_call *call;
+	struct customer *customer;
+};
+
+static struct {
+	struct world *world;
+	struct rig rig;
+	struct caller *officer, *attacker;
+	struct customer customers[SUBJECTS];
+	bool attacking;
+	struct attack erasures[1024];
+	unsigned erasure_count, refused;
+} run;
+
+static bool failed(void)
+{
+	return run.world->failure[0] != '\0';
+}
+
+static struct rig_subject subject_of(unsigned number)
+{
+	return (struct rig_subject){ number % 2 == 0 ? SUBJECT_BY_SEGMENT : SUBJECT_BY_TAG, .number = number };
+}
+
+/* A tag subject's keys sort before its hold row. The result lasts until the next call. */
+static struct bytes key_of(unsigned number, unsigned index)
+{
+	static char text[TEXT_MAX];
+
+	if (subject_of(number).kind == SUBJECT_BY_TAG)
+		snprintf(text, sizeof(text), "tag" BACKUP_UNTRACKED "%u{%u}", index, number);
+	else
+		snprintf(text, sizeof(text), "seg/%u" BACKUP_UNTRACKED "%u", number, index);
+	return bytes_text(text);
+}
+
+/* Repeats the request until it gets a final answer, and returns that call. */
+static struct sim_call *insist(struct operation_spec spec)
+{
+	const uint64_t end_ns = run.world->now_ns + PATIENCE_MS * MS_NS;
+
+	for (;;) {
+		struct sim_call *call = caller_request(run.officer, &spec);
+		const enum status status = sim_call_wait(call);
+
+		if (failed() || (!status_retryable(status) && status != STATUS_UNKNOWN_OUTCOME))
+			return call;
+		if (run.world->now_ns > end_ns)
+			world_fail(run.world, "operation %u keeps failing: %s", spec.operation, call->message);
+		story_wait_ms(run.world, 50);
+	}
+}
+
+static void expect(const struct sim_call *call, enum status status, const char *what)
+{
+	if (!failed() && call->status != status)
+		world_fail(run.world, "%s ends with %s instead of %s: %s", what, status_name(call->status),
+			status_name(status), call->message);
+}
+
+static uint64_t version_of(unsigned number, unsigned index)
+{
+	const struct sim_call *call =
+		insist((struct operation_spec){ .operation = OPERATION_GET, .key = key_of(number, index) });
+
+	if (call->status != STATUS_NOT_FOUND)
+		expect(call, STATUS_OK, "a read");
+	return call->status == STATUS_OK ? call->version : 0;
+}
+
+static struct operation_spec put_of(unsigned number, unsigned index)
+{
+	return (struct operation_spec){ .operation = OPERATION_PUT,
+		.key = key_of(number, index),
+		.value = bytes_text("v"),
+		.life_us = index == KEY_EXPIRING ? TTL_S * SECOND_US : 0,
+		.home = "first" };
+}
+
+/* The value lasts until the next call. */
+static struct operation_spec edit_of(struct bytes name, struct hold_edit edit)
+{
+	static uint8_t value[HOLD_EDIT_SIZE_MAX];
+
+	return (struct operation_spec){
+		.operation = OPERATION_HOLD, .key = name, .value = hold_edit_encode(&edit, value)
+	};
+}
+
+static struct operation_spec placing_of(unsigned number, bool preserves, uint64_t until_us)
+{
+	return edit_of(key_of(number, KEY_KEPT),
+		(struct hold_edit){ .action = HOLD_PLACE,
+			.hold = { .preserves = preserves, .until_us = until_us, .reason = bytes_text("a lawsuit") } });
+}
+
+static struct operation_spec erasure_of(unsigned number)
+{
+	return (struct operation_spec){
+		.operation = OPERATION_SUBJECT_JOB, .task = SUBJECT_TASK_ERASE, .key = key_of(number, KEY_KEPT)
+	};
+}
+
+static void release(unsigned number, uint64_t id)
+{
+	const struct sim_call *call =
+		insist(edit_of(key_of(number, KEY_KEPT), (struct hold_edit){ .action = HOLD_RELEASE, .hold.id = id }));
+
+	if (call->status != STATUS_NOT_FOUND) /* An attempt with an unknown outcome has released it. */
+		expect(call, STATUS_OK, "a release");
+}
+
+static void await_absence(unsigned number, unsigned index, const char *why)
+{
+	for (unsigned ms = 0; !failed() && version_of(number, index) != 0; ms += 250) {
+		if (ms > PATIENCE_MS)
+			world_fail(run.world, "key %u of subject %u stays, although %s", index, number, why);
+		story_wait_ms(run.world, 250);
+	}
+}
+
+static void create(unsigned number)
+{
+	for (unsigned i = 0; i < KEYS; i++)
+		expect(insist(put_of(number, i)), STATUS_OK, "a first write");
+}
+
+static bool begin(struct world *world, bool apart)
+{
+	memset(&run, 0, sizeof(run));
+	run.world = world;
+	run.officer = caller_new(world, 0, NULL, false);
+	run.attacker = caller_new(world, 1, NULL, false);
+	return (apart ? rig_init_apart : rig_init)(&run.rig, world);
+}
+
+/* --- the workload ------------------------------------------------------------------------------------------- */
+
+static struct operation_spec transaction_of(unsigned number, unsigned index)
+{
+	static uint8_t memory[2 * (TXN_PART_HEAD_MAX + TEXT_MAX)];
+	struct packer parts;
+
+	pack_init(&parts, memory, sizeof(memory));
+	txn_part_pack(&(struct txn_part){ .kind = TXN_DELETE, .key = key_of(number, index) }, &parts);
+	txn_part_pack(&(struct txn_part){ .kind = TXN_PUT, .key = key_of(number, KEYS) }, &parts);
+	return (struct operation_spec){ .operation = OPERATION_TXN, .value = pack_result(&parts), .home = "first" };
+}
+
+/* What a released client sends before it asks for the record of a key's erasure. */
+static struct operation_spec key_erasure_of(unsigned number)
+{
+	static uint8_t memory[TXN_PART_HEAD_MAX + LARGE_KEY_SIZE];
+	struct packer parts;
+
+	pack_init(&parts, memory, sizeof(memory));
+	large_pack_part(&parts, TXN_PUT,
+		&(struct large_key){ key_of(number, KEY_KEPT), LARGE_ROW_UPLOAD, LARGE_ERASURE, 0 }, 0,
+		bytes_of(NULL, 0));
+	return (struct operation_spec){ .operation = OPERATION_TXN, .value = pack_result(&parts) };
+}
+
+static void send_attack(struct customer *customer, struct prng *prng)
+{
+	const unsigned number = customer->number, index = 1 + (unsigned)prng_below(prng, KEYS - 1);
+	const uint64_t kind = prng_below(prng, 12);
+	struct operation_spec spec = put_of(number, index);
+
+	if (kind == 0)
+		spec = erasure_of(number);
+	else if (kind == 1)
+		spec = key_erasure_of(number);
+	else if (kind < 4)
+		spec = (struct operation_spec){ .operation = OPERATION_SUBJECT_JOB,
+			.task = SUBJECT_TASK_MOVE,
+			.key = key_of(number, KEY_KEPT),
+			.home = kind == 2 ? "first" : "second" };
+	else if (kind < 6)
+		spec = (struct operation_spec){ .operation = OPERATION_DELETE, .key = key_of(number, index) };
+	else if (kind < 8)
+		spec = transaction_of(number, index);
+	struct sim_call *call = caller_request(run.attacker, &spec);
+
+	if (kind < 2 && run.erasure_count < sizeof(run.erasures) / sizeof(*run.erasures))
+		run.erasures[run.erasure_count++] = (struct attack){ call, customer };
+}
+
+static void on_attack(struct world *world, void *arg, uint64_t value, struct buffer *bytes)
+{
+	struct customer *customer = &run.customers[prng_below(&world->load, SUBJECTS)];
+
+	(void)arg, (void)value, (void)bytes;
+	if (!run.attacking)
+		return;
+	if (customer->hold != 0 && run.attacker->running < SUBJECTS)
+		send_attack(customer, &world->load);
+	world_at(world, world->now_ns + ATTACK_MS * MS_NS, on_attack, NULL, 0, NULL);
+}
+
+/* A third of the subjects get an erasure and a move at about the same time. Exactly one of hold and erasure must win.
+ */
+static void place_hold(struct customer *customer)
+{
+	struct prng *prng = &run.world->faults;
+	const unsigned number = customer->number;
+	struct sim_call *erasure = NULL;
+
+	create(number);
+	(void)caller_request(run.attacker, &(struct operation_spec){ .operation = OPERATION_SUBJECT_JOB,
+						   .task = SUBJECT_TASK_MOVE,
+						   .key = key_of(number, KEY_KEPT),
+						   .home = prng_below(prng, 2) == 0 ? "first" : "second" });
+	if (prng_below(prng, 3) == 0) {
+		const struct operation_spec spec = erasure_of(number);
+
+		erasure = caller_request(run.attacker, &spec);
+	}
+	story_wait_ms(run.world, prng_below(prng, 150));
+	const struct sim_call *placing = insist(placing_of(number, customer->preserves, 0));
+
+	if (placing->status != STATUS_OK && erasure == NULL)
+		expect(placing, STATUS_OK, "a hold");
+	if (placing->status != STATUS_OK || failed())
+		return;
+	for (unsigned i = 0; i < KEYS; i++)
+		customer->versions[i] = version_of(number, i);
+	if (customer->versions[KEY_KEPT] == 0 || (erasure != NULL && sim_call_wait(erasure) == STATUS_OK))
+		world_fail(run.world, "subject %u got a hold, and was erased as well", number);
+	customer->hold = placing->version;
+}
+
+static void change_range(const struct map_shard *shard)
+{
+	struct change change = { .kind = CHANGE_SHARD_SPLIT, .range.shard = shard->id };
+
+	if (shard->hash_first != 0 ||
+		shard->hash_last != UINT64_MAX) /* The subject's shard is the one that is copied. */
+		change = (struct change){ .kind = CHANGE_SHARD_MERGE,
+			.range.shard = shard->hash_first != 0 ? shard[-1].id : shard[1].id,
+			.range.merged = shard->id };
+	found_change_async(run.world, &change);
+}
+
+static void cause_fault(void)
+{
+	struct world *world = run.world;
+	const struct rig_subject subject = subject_of(run.customers[prng_below(&world->faults, SUBJECTS)].number);
+	const unsigned home = (unsigned)prng_below(&world->faults, 2);
+	const struct rig_leader leader = rig_await_leader(&run.rig, &subject, home);
+
+	if (failed())
+		return;
+	if (prng_below(&world->faults, 2) == 0)
+		change_range(rig_shard(&run.rig, &subject, home));
+	story_disturb(world, leader.at->slot, (unsigned)prng_below(&world->faults, world->node_count));
+	world->stats.faults++;
+}
+
+static void check_held(const struct customer *customer)
+{
+	for (unsigned i = 0; customer->hold != 0 && i < (customer->preserves ? KEYS : 1) && !failed(); i++)
+		if (customer->versions[i] != 0 && version_of(customer->number, i) != customer->versions[i])
+			world_fail(run.world, "key %u of subject %u was removed or replaced under a hold", i,
+				customer->number);
+}
+
+static void release_and_check(struct customer *customer)
+{
+	bool deferred = false;
+
+	for (const struct attack *at = run.erasures; at < run.erasures + run.erasure_count && !failed(); at++) {
+		if (at->customer != customer)
+			continue;
+		if (at->call->status == STATUS_OK)
+			world_fail(run.world, "an erasure of subject %u succeeded under a hold", customer->number);
+		deferred |= at->call->status == STATUS_HELD && at->call->spec.task == SUBJECT_TASK_ERASE;
+		run.refused += at->call->status == STATUS_HELD;
+	}
+	if (customer->hold == 0 || failed())
+		return;
+	release(customer->number, customer->hold);
+	if (deferred)
+		await_absence(customer->number, KEY_KEPT, "its deferred erasure is due");
+	await_absence(customer->number, KEY_EXPIRING, "its TTL has passed and its hold is released");
+}
+
+static void play_round(unsigned round)
+{
+	run.erasure_count = 0;
+	for (unsigned i = 0; i < SUBJECTS; i++)
+		run.customers[i] = (struct customer){ .number = round * SUBJECTS + i, .preserves = i % 3 != 0 };
+	run.attacking = true;
+	on_attack(run.world, NULL, 0, NULL);
+	for (unsigned i = 0; i < SUBJECTS && !failed(); i++)
+		place_hold(&run.customers[i]);
+	for (unsigned i = 0; i < FAULTS && !failed(); i++)
+		cause_fault();
+	run.attacking = false;
+	do
+		story_wait_ms(run.world, 2 * ATTACK_MS);
+	while (run.attacker->running > 0 && !failed());
+	for (unsigned i = 0; i < SUBJECTS; i++)
+		check_held(&run.customers[i]);
+	for (unsigned i = 0; i < SUBJECTS; i++)
+		release_and_check(&run.customers[i]);
+}
+
+static void play_workload(struct world *world)
+{
+	if (!begin(world, false))
+		return;
+	for (unsigned round = 0; round < ROUNDS && !failed(); round++)
+		play_round(round);
+	if (run.refused == 0 && !failed())
+		world_fail(world, "no erasure has met a hold: the run does not count");
+}
+
+/* --- a wrong clock ------------------------------------------------------------------------------------------ */
+
+static uint64_t record_count(void)
+{
+	const struct rig_subject subject = subject_of(0);
+	const struct rig_leader leader = rig_await_leader(&run.rig, &subject, 0);
+
+	return failed() ? 0 : driver_records(leader.hosted->driver)->count;
+}
+
+static void defer(struct bytes name, enum deferred_kind kind)
+{
+	expect(insist(edit_of(name, (struct hold_edit){ .action = HOLD_DEFER, .kind = (uint8_t)kind })), STATUS_HELD,
+		"an erasure under a hold");
+}
+
+/* The leader's clock jumps past the hold's end, and it restarts with that clock. At the true end, the erasures of a key
+ * and of a prefix run, and only then get their records. */
+static void play_clock(struct world *world)
+{
+	enum { HOLD_S = 25 };
+	const struct rig_subject subject = subject_of(0);
+
+	if (!begin(world, false))
+		return;
+	create(0);
+	const uint64_t until_us = world_wall_us(world) + HOLD_S * SECOND_US;
+
+	expect(insist(placing_of(0, true, until_us)), STATUS_OK, "a hold");
+	defer(key_of(0, KEY_KEPT), DEFERRED_KEY);
+	defer(key_of(0, 2), DEFERRED_PREFIX);
+	struct world_node *leader = rig_await_leader(&run.rig, &subject, 0).at;
+
+	if (failed())
+		return;
+	world->stats.faults++;
+	leader->wall_error_us += 3600 * (int64_t)SECOND_US;
+	story_wait_ms(world, 3000);
+	story_kill(world, leader->slot, false);
+	story_start(world, leader->slot);
+	story_name_leader(world, rig_shard(&run.rig, &subject, 0)->id, leader->id);
+	while (world_wall_us(world) + 3 * SECOND_US < until_us && !failed()) {
+		const bool intact = version_of(0, KEY_KEPT) != 0 && version_of(0, 2) != 0 && record_count() == 0;
+
+		if (!intact && world_wall_us(world) + 2 * SECOND_US < until_us)
+			world_fail(world, "a hold has ended early");
+		story_wait_ms(world, 500);
+	}
+	await_absence(0, KEY_KEPT, "its hold has ended");
+	await_absence(0, 2, "its hold has ended");
+	story_wait_ms(world, 5000);
+	if (!failed() && (record_count() != 2 || version_of(0, 3) == 0))
+		world_fail(world, "the two deferred erasures must leave one record each, and spare the other keys");
+}
+
+/* --- a restore ---------------------------------------------------------------------------------------------- */
+
+/* The backup has keys whose TTL had passed under a hold, one from its base and one from its changes. The cluster then
+ * loses the holds and the keys. The restore must bring back both. */
+static void play_restore(struct world *world)
+{
+	uint64_t holds[2];
+	struct planned_restore plan;
+
+	if (!begin(world, true) || !rig_allow_target(&run.rig))
+		return;
+	world->stats.faults++;
+	for (unsigned i = 0; i < 2 && !failed(); i++) {
+		create(i);
+		holds[i] = insist(placing_of(i, true, 0))->version;
+		story_wait_ms(world, 1000 * (TTL_S + 2));
+		(void)backups_complete(world, i == 0);
+	}
+	if (failed() || !restore_planner_plan(world, (struct restore_flags){ .policy = "first" }, &plan))
+		return;
+	for (unsigned i = 0; i < 2; i++) {
+		release(i, holds[i]);
+		await_absence(i, KEY_EXPIRING, "its hold is released");
+	}
+	if (!restore_job_wait(restore_job_start(world, &plan, 0)))
+		world_fail(world, "the restore of held subjects fails");
+	story_wait_ms(world, 3000);
+	for (unsigned i = 0; i < 2 && !failed(); i++) {
+		if (version_of(i, KEY_EXPIRING) == 0)
+			world_fail(world, "a restore has dropped the preserved key of subject %u", i);
+		expect(insist(put_of(i, KEY_KEPT)), STATUS_HELD, "a write under a restored hold");
+		release(i, holds[i]);
+		await_absence(i, KEY_EXPIRING, "its restored hold is released");
+	}
+}
+
+static void workload_knobs(struct world_knobs *knobs)
+{
+	story_lossy(knobs);
+	knobs->feature_level = FEATURE_HOLDS;
+	knobs->clients_per_region = 1;
+}
+
+static void clock_knobs(struct world_knobs *knobs)
+{
+	story_calm(knobs);
+	knobs->feature_level = FEATURE_HOLDS;
+	knobs->clients_per_region = 1;
+	knobs->clock_steps = true;
+}
+
+static void restore_knobs(struct world_knobs *knobs)
+{
+	rig_knobs_apart(knobs);
+	knobs->feature_level = FEATURE_HOLDS;
+	knobs->backups = true;
+	knobs->wide = false;
+	knobs->cold = 0;
+}
+
+static const struct scenario scenarios[] = {
+	{ "holds", "no write, expiry, erasure, move, split, merge or crash removes held data", workload_knobs,
+		play_workload },
+	{ "holds-clock", "a clock that is ahead ends no hold, and deferred erasures run at its true end", clock_knobs,
+		play_clock },
+	{ "holds-restore", "a restore brings back holds, and the expired keys that they preserve", restore_knobs,
+		play_restore },
+};
+const struct stories stories_holds = { scenarios, sizeof(scenarios) / sizeof(scenarios[0]) };

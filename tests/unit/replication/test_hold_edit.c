@@ -1,0 +1,94 @@
+/* The changes of a hold row: repetition, limits, and which deferred erasures include others. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <cmocka.h>
+
+#include "replication/subject/hold_edit.h"
+
+enum { NOW_US = 1000 };
+
+static struct hold_verdict place(struct hold_row *row, uint64_t until_us, bool preserves)
+{
+	return hold_place(
+		row, &(struct hold){ .until_us = until_us, .preserves = preserves, .reason = bytes_text("r") }, NOW_US);
+}
+
+static enum hold_level level_of(const struct hold_row *row)
+{
+	static uint8_t value[HOLD_ROW_SIZE_MAX];
+	struct hold_row decoded;
+	const struct bytes encoded = hold_row_encode(row, value);
+
+	assert_true(hold_row_decode(encoded, &decoded));
+	return hold_row_level(encoded);
+}
+
+static void test_each_hold_has_its_own_id_and_end(void **state)
+{
+	struct hold_row row = { 0 };
+	const uint64_t lasting = place(&row, 0, false).id, ending = place(&row, NOW_US + 5, true).id;
+
+	(void)state;
+	assert_int_not_equal(lasting, ending);
+	assert_int_equal(place(&row, 0, false).id, lasting);
+	assert_int_equal(place(&row, NOW_US, false).answer, STATUS_INVALID);
+	assert_int_equal(hold_next_end_us(&row), NOW_US + 5);
+	assert_false(hold_release_ended(&row, NOW_US + 4));
+	assert_int_equal(level_of(&row), HOLD_PRESERVES);
+	assert_true(hold_release_ended(&row, NOW_US + 5));
+	assert_int_equal(level_of(&row), HOLD_DEFERS_ERASURE);
+	assert_int_equal(hold_release(&row, ending).answer, STATUS_NOT_FOUND);
+	assert_true(hold_release(&row, lasting).changed);
+	assert_int_equal(level_of(&row), HOLD_NONE);
+	for (uint64_t i = 1; i <= HOLDS_MAX; i++)
+		assert_true(place(&row, NOW_US + i, false).changed);
+	assert_int_equal(place(&row, 0, false).answer, STATUS_TOO_LARGE);
+}
+
+static void test_an_erasure_is_noted_once_or_refused(void **state)
+{
+	static uint8_t names[DEFERRED_MAX][4096];
+	struct hold_row row = { 0 };
+	struct hold_verdict verdict;
+	unsigned count = 0;
+
+	(void)state;
+	assert_int_equal(hold_defer(&row, DEFERRED_KEY, bytes_text("c/1/a"), NOW_US).answer, STATUS_OK);
+	assert_int_equal(row.erasure_count, 0);
+	(void)place(&row, 0, false);
+	assert_true(hold_defer(&row, DEFERRED_KEY, bytes_text("c/1/a"), NOW_US).changed);
+	assert_true(hold_defer(&row, DEFERRED_PREFIX, bytes_text("c/1/a"), NOW_US).changed);
+	verdict = hold_defer(&row, DEFERRED_KEY, bytes_text("c/1/ab"), NOW_US);
+	assert_true(verdict.answer == STATUS_HELD && !verdict.changed);
+	do {
+		names[count][0] = (uint8_t)count;
+		verdict = hold_defer(&row, DEFERRED_KEY, bytes_of(names[count++], sizeof(*names)), NOW_US);
+	} while (verdict.changed);
+	assert_int_equal(verdict.answer, STATUS_TOO_LARGE);
+	assert_int_equal(level_of(&row), HOLD_DEFERS_ERASURE);
+	assert_true(hold_defer(&row, DEFERRED_SUBJECT, bytes_text("c/1"), NOW_US).changed);
+	assert_false(hold_defer(&row, DEFERRED_KEY, bytes_text("c/1/z"), NOW_US).changed);
+	assert_int_equal(row.erasure_count, 1);
+}
+
+static void test_a_reason_is_one_line_of_text(void **state)
+{
+	static const char *const invalid[] = { "", "  ", "a\nb", "a\x1b[0m", "\xff", "M\xc3" };
+
+	(void)state;
+	assert_true(hold_reason_is_valid(bytes_text("M\xc3\xbcller <b>")));
+	for (size_t i = 0; i < sizeof(invalid) / sizeof(*invalid); i++)
+		assert_false(hold_reason_is_valid(bytes_text(invalid[i])));
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(test_each_hold_has_its_own_id_and_end),
+		cmocka_unit_test(test_an_erasure_is_noted_once_or_refused),
+		cmocka_unit_test(test_a_reason_is_one_line_of_text),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
