@@ -1,7 +1,7 @@
 enabled: true
 principals:
   admin:demo: { role: admin }
-  client:demo: { grants: { "": [read, write, home] } }
+  client:demo: { grants: { "": [read, write, home, hold] } }
   client:app: { grants: { "": [read, write] } }
   client:reader: { grants: { "world/": [read] } }
   client:limited: { rate: 1, burst: 1, grants: { "eu/": [read] } }

@@ -384,6 +384,25 @@ async def subject_homes(driver: Driver) -> None:
 
 
 @check
+async def legal_holds(driver: Driver) -> None:
+    client, subject, key = driver.dub, driver.key("cust", "held"), driver.key("cust", "held/name")
+    await client.refused("not_found", "subject_hold", subject=subject, reason="typo")
+    await client.put(key, b"1", home="eu")
+    lasting = (await client.ok("subject_hold", subject=subject, reason="audit")).version
+    await client.put(key, b"2")
+    ending = (await client.ok("subject_hold", subject=subject, reason="suit", preserve=1,
+                              until_ms=4102444800000)).version
+    holds = json.loads((await client.ok("subject_holds", subject=subject)).data("holds"))["holds"]
+    equal([(hold["id"], hold["reason"], hold["preserve"], hold["until"]) for hold in holds],
+          [(lasting, "audit", False, None), (ending, "suit", True, "2100-01-01T00:00:00Z")])
+    await client.refused("held", "delete", key=key)
+    await client.ok("subject_release", subject=subject, version=ending)
+    await client.refused("not_found", "subject_release", subject=subject, version=ending)
+    await client.refused("held", "subject_erase", subject=subject)
+    await client.ok("subject_release", subject=subject, version=lasting)
+
+
+@check
 async def subject_move_and_erasure(driver: Driver) -> None:
     client, subject, key = driver.dub, driver.key("cust", "mover"), driver.key("cust", "mover/name")
     version = await client.put(key, b"1", home="eu")

@@ -141,6 +141,12 @@ final class Adapter {
             case "subject_get" -> describe(subjects.get(name, options()).await()
                     .orElse(new Subject(Subject.State.NONE, Optional.empty(), Optional.empty())));
             case "subject_wait" -> describe(subjects.whenSettled(name, options()).await());
+            case "subject_hold" -> request.answer("version", (request.has("until_ms")
+                    ? subjects.hold(name, request.text("reason"), request.flag("preserve"),
+                            Instant.ofEpochMilli(request.number("until_ms")), options())
+                    : subjects.hold(name, request.text("reason"), request.flag("preserve"), options())).await());
+            case "subject_release" -> subjects.release(name, request.number("version"), options()).await();
+            case "subject_holds" -> request.answer("holds", Bytes.of(subjects.holds(name, options()).await()));
             case "subject_receipt" -> receipt(to.isEmpty()
                     ? subjects.erasureReceipt(name, options()) : subjects.moveReceipt(name, to, options()));
             case "subject_list" -> request.answer("rows", scan().subjects().map(Adapter::located).toList());

@@ -222,6 +222,15 @@ const operations = {
 	subject_get: ({ subjects }, { subject }, options) => subjects.get(unhex(subject), options).then(subjectFields),
 	subject_wait: ({ subjects }, { subject }, options) => subjects.wait(unhex(subject), options).then(subjectFields),
 	subject_erase: ({ subjects }, { subject }, options) => subjects.erase(unhex(subject), options),
+	async subject_hold({ subjects }, { subject, reason, preserve, until_ms }, options) {
+		const terms = { preserve: preserve === '1', until: until_ms && Number(until_ms) };
+		return { version: await subjects.hold(unhex(subject), reason, { ...options, ...terms }) };
+	},
+	subject_release: ({ subjects }, { subject, version }, options) =>
+		subjects.release(unhex(subject), BigInt(version), options),
+	async subject_holds({ subjects }, { subject }, options) {
+		return { holds: hex(await subjects.holds(unhex(subject), options)) };
+	},
 	async subject_receipt({ subjects }, { subject, to }, options) {
 		return { receipt: hex(await subjects.receipt(unhex(subject), to ?? null, options)) };
 	},

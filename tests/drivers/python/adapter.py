@@ -298,6 +298,15 @@ class Request:
 
     subject_wait = subject_get
 
+    async def subject_hold(self, preserve: str = "0", **fields: Any) -> None:
+        self.reply.update(version=await self.call(preserve=preserve == "1", **fields))
+
+    async def subject_release(self, version: int, **fields: Any) -> None:
+        await self.call(hold_id=version, **fields)
+
+    async def subject_holds(self, **fields: Any) -> None:
+        self.reply.update(holds=(await self.call(**fields)).encode())
+
     async def subject_receipt(self, **fields: Any) -> None:
         self.reply.update(receipt=(await self.call(**fields)).encode())
 

@@ -122,6 +122,36 @@ jlong NATIVE(subjectWait, jlong client, jbyteArray subject_array, jobject option
 	return arguments_end(&args, args.failed ? NULL : dom_subject_wait(to_pointer(client), subject, &args.options));
 }
 
+jlong NATIVE(subjectHold, jlong client, jbyteArray subject_array, jbyteArray reason_array, jboolean preserve,
+	jlong until_ms, jobject options)
+{
+	struct arguments args = arguments_begin(env, options);
+	const dom_bytes subject = copy_bytes(&args, subject_array);
+	const char *reason = copy_bytes(&args, reason_array).data;
+	const unsigned flags = preserve ? DOM_HOLD_PRESERVE : 0;
+
+	return arguments_end(&args,
+		args.failed ? NULL
+			    : dom_subject_hold(to_pointer(client), subject, reason, flags, until_ms, &args.options));
+}
+
+jlong NATIVE(subjectRelease, jlong client, jbyteArray subject_array, jlong id, jobject options)
+{
+	struct arguments args = arguments_begin(env, options);
+	const dom_bytes subject = copy_bytes(&args, subject_array);
+
+	return arguments_end(&args,
+		args.failed ? NULL : dom_subject_release(to_pointer(client), subject, (uint64_t)id, &args.options));
+}
+
+jlong NATIVE(subjectHolds, jlong client, jbyteArray subject_array, jobject options)
+{
+	struct arguments args = arguments_begin(env, options);
+	const dom_bytes subject = copy_bytes(&args, subject_array);
+
+	return arguments_end(&args, args.failed ? NULL : dom_subject_holds(to_pointer(client), subject, &args.options));
+}
+
 jlong NATIVE(subjectSet, jlong client, jbyteArray subject_array, jbyteArray home_array, jobject options)
 {
 	struct arguments args = arguments_begin(env, options);

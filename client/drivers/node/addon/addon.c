@@ -181,6 +181,25 @@ static dom_call *start_erase(struct arguments *args, const struct request *reque
 	return args->failed ? NULL : dom_erase(request->client, key, prefix | no_wait, &request->options);
 }
 
+static dom_call *start_subject_hold(struct arguments *args, const struct request *request)
+{
+	const dom_bytes subject = next_bytes(args);
+	const char *reason = next_text(args);
+	const unsigned flags = read_uint32(args, arguments_next(args)) ? DOM_HOLD_PRESERVE : 0;
+	const int64_t until_ms = (int64_t)read_bigint(args, arguments_next(args));
+
+	return args->failed ? NULL
+			    : dom_subject_hold(request->client, subject, reason, flags, until_ms, &request->options);
+}
+
+static dom_call *start_subject_release(struct arguments *args, const struct request *request)
+{
+	const dom_bytes subject = next_bytes(args);
+	const uint64_t id = read_bigint(args, arguments_next(args));
+
+	return args->failed ? NULL : dom_subject_release(request->client, subject, id, &request->options);
+}
+
 static dom_call *start_get_many(struct arguments *args, const struct request *request)
 {
 	napi_value list = arguments_next(args);
@@ -487,6 +506,9 @@ static const struct function {
 	{ "subjectErase", .with_key = dom_subject_erase },
 	{ "subjectWait", .with_key = dom_subject_wait },
 	{ "subjectReceipt", .with_policy = dom_subject_receipt },
+	{ "subjectHold", .start = start_subject_hold },
+	{ "subjectRelease", .start = start_subject_release },
+	{ "subjectHolds", .with_key = dom_subject_holds },
 	{ "subjectList", .start = start_subject_list },
 	{ "subjectExport", .with_pair = dom_subject_export },
 	{ "aliasSet", .with_pair = dom_alias_set },

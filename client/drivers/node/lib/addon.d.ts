@@ -69,6 +69,9 @@ export interface Addon {
 	subjectErase: Operation<[subject: Bytes]>;
 	subjectWait: Operation<[subject: Bytes]>;
 	subjectReceipt: Operation<[subject: Bytes, home?: string]>;
+	subjectHold: Operation<[subject: Bytes, reason: string, preserve: number, untilMs: bigint]>;
+	subjectRelease: Operation<[subject: Bytes, id: bigint]>;
+	subjectHolds: Operation<[subject: Bytes]>;
 	subjectList: Addon['scan'];
 	subjectExport: Operation<[subject: Bytes, cursor?: string]>;
 	aliasSet: Operation<[alias: Bytes, subject: Bytes]>;

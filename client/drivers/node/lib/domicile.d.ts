@@ -312,6 +312,13 @@ export interface Subjects {
 	wait(subject: Bytes, options?: ReadOptions & ReadFor): Promise<Subject | null>;
 	/** Waits, then removes the subject's bytes from its former homes. `home` is null after an erasure. */
 	receipt(subject: Bytes, home: string | null, options?: DeleteOptions): Promise<Receipt>;
+	/** Places a legal hold, which defers erasures, and resolves to its ID. With `preserve`, no key can be changed. */
+	hold(subject: Bytes, reason: string,
+		options?: DeleteOptions & { preserve?: boolean; until?: Date | number }): Promise<bigint>;
+	/** Releases a legal hold. Fails with NotFoundError if the subject has none with this ID. */
+	release(subject: Bytes, id: bigint, options?: DeleteOptions): Promise<void>;
+	/** The subject's legal holds and deferred erasures, as JSON. */
+	holds(subject: Bytes, options?: Options & ReadFor): Promise<string>;
 	/** The subjects that have keys or aliases, by name. `prefix` is that of a subject binding. */
 	list(prefix: Bytes, options?: ListOptions): AsyncGenerator<Located, void, undefined>;
 	/** Like `scanPage`, for `list`. */
@@ -464,6 +471,8 @@ export class CancelledError extends DomicileError {}
 export class AccessDeniedError extends DomicileError {}
 /** A newer consumer has taken over the feed. Opening the feed again would take it back. */
 export class ReplacedError extends DomicileError {}
+/** A legal hold preserves the key, so nothing was written. From an erasure: it is deferred until the release. */
+export class HeldError extends DomicileError {}
 /** The sum of add() would have passed a bound, so nothing was changed. */
 export class OutOfBoundsError extends DomicileError {
 	/** The counter's current value. It is a number if the amount was one, and it is exact. */

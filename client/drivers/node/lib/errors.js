@@ -42,8 +42,10 @@ class OutOfBoundsError extends DomicileError {
 	value = 0;
 }
 
+class HeldError extends DomicileError { code = 'DOM_HELD'; }
+
 module.exports = {
 	DomicileError, NotFoundError, ResidencyRefusedError, PolicyMismatchError, QuorumUnavailableError,
 	UnknownOutcomeError, TimedOutError, BusyError, TooLargeError, InvalidError, CannotConnectError, ClosedError,
-	ConflictError, NoMemoryError, CancelledError, AccessDeniedError, ReplacedError, OutOfBoundsError,
+	ConflictError, NoMemoryError, CancelledError, AccessDeniedError, ReplacedError, OutOfBoundsError, HeldError,
 };

@@ -35,6 +35,7 @@ const ERROR_CLASSES = {
 	19: errors.AccessDeniedError,
 	20: errors.ReplacedError,
 	21: errors.OutOfBoundsError,
+	22: errors.HeldError,
 };
 
 /** @param {number} status @param {string} message */

@@ -66,6 +66,28 @@ class Subjects {
 		return result.check().receipt;
 	}
 
+	/** @type {api.Subjects['hold']} */
+	async hold(subject, reason, options) {
+		const { preserve = 0, until = 0n, ...checked } = validate.options(options, validate.HOLD) ?? {};
+		const result = await this.#channel.call(native.subjectHold, checked, validate.bytes(subject, 'subject'),
+			validate.text(reason, 'reason'), preserve, until);
+		return result.check().version;
+	}
+
+	/** @type {api.Subjects['release']} */
+	async release(subject, id, options) {
+		const result = await this.#channel.call(native.subjectRelease, validate.options(options, validate.DELETE),
+			validate.bytes(subject, 'subject'), validate.version(id, 'id'));
+		result.check();
+	}
+
+	/** @type {api.Subjects['holds']} */
+	async holds(subject, options) {
+		const checked = validate.options(options, validate.STRONG_READ);
+		const result = await this.#channel.call(native.subjectHolds, checked, validate.bytes(subject, 'subject'));
+		return String(result.check().rows[0].value);
+	}
+
 	/** @type {api.Subjects['list']} */
 	list(prefix, options) {
 		return this.#listing(prefix, options).subjects();

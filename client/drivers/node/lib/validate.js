@@ -147,6 +147,7 @@ const TRANSACTION = { ...WRITE, readFor: text };
 const ADD = { ...WRITE, min: int64, max: int64 };
 const UPLOAD = { ...WRITE, ifVersion: version, idleTimeoutMs: milliseconds };
 const ERASE = { ...DELETE, prefix: flag, wait: flag };
+const HOLD = { ...DELETE, preserve: flag, until: instant };
 const STRONG_READ = { ...CALL, readFor: text };
 const WATCH = { timeoutMs: milliseconds, signal, policy: text, token: copy, home: text };
 const FEED = { timeoutMs: milliseconds, signal };
@@ -192,5 +193,5 @@ function options(given, schema) {
 module.exports = {
 	bytes, callback, copy, int64, keys, options, text, version,
 	ADD, ALIAS_SET, CONNECT, CREDENTIALS, DELETE, DOWNLOAD, ERASE, FEED, FEED_CREATE, GET, LIST, SCAN, SET_MANY,
-	STRONG_READ, TRANSACTION, TRANSACTION_ALIAS, TRANSACTION_PUT, UPLOAD, WATCH, WRITE,
+	HOLD, STRONG_READ, TRANSACTION, TRANSACTION_ALIAS, TRANSACTION_PUT, UPLOAD, WATCH, WRITE,
 };

@@ -11,9 +11,9 @@ from ._arguments import NEVER
 from ._blocking import Client, Download, Feed, Pending, Transaction, Upload, Watch, connect
 from ._client import AsyncClient, connect_async
 from ._errors import (AccessDeniedError, BusyError, CancelledError, CannotConnectError, ClosedError, ConflictError,
-                      Error, InvalidError, NoMemoryError, NotFoundError, OutOfBoundsError, PolicyMismatchError,
-                      QuorumUnavailableError, ReplacedError, ResidencyRefusedError, TimedOutError, TooLargeError,
-                      UnknownOutcomeError, maybe_applied)
+                      Error, HeldError, InvalidError, NoMemoryError, NotFoundError, OutOfBoundsError,
+                      PolicyMismatchError, QuorumUnavailableError, ReplacedError, ResidencyRefusedError, TimedOutError,
+                      TooLargeError, UnknownOutcomeError, maybe_applied)
 from ._feed import AsyncFeed, FeedBatch, FeedEvent, FeedInfo
 from ._listing import Located, Page, SubjectPage
 from ._options import ReadLevel, Session
@@ -26,8 +26,8 @@ __version__ = _native.VERSION
 __all__ = [
     "AccessDeniedError", "AsyncClient", "AsyncDownload", "AsyncFeed", "AsyncTransaction", "AsyncUpload", "AsyncWatch",
     "BusyError", "CancelledError", "CannotConnectError", "Client", "ClosedError", "ConflictError", "DeleteResult",
-    "Download", "Entry", "Error", "Event", "Feed", "FeedBatch", "FeedEvent", "FeedInfo", "InvalidError", "Located",
-    "NEVER", "NoMemoryError", "NotFoundError", "OutOfBoundsError", "Page", "Pending", "PolicyMismatchError",
+    "Download", "Entry", "Error", "Event", "Feed", "FeedBatch", "FeedEvent", "FeedInfo", "HeldError", "InvalidError",
+    "Located", "NEVER", "NoMemoryError", "NotFoundError", "OutOfBoundsError", "Page", "Pending", "PolicyMismatchError",
     "QuorumUnavailableError", "ReadLevel", "ReplacedError", "ResidencyRefusedError", "Session", "Subject",
     "SubjectPage", "TimedOutError", "TooLargeError", "Transaction", "UnknownOutcomeError", "Upload", "Watch",
     "WriteResult", "connect", "connect_async", "maybe_applied",

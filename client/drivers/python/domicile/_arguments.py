@@ -73,11 +73,11 @@ def duration_ms(name: str, duration: object, high: int = UINT32_MAX) -> int:
     return max(1, round(seconds * 1000))
 
 
-def expiry_ms(instant: object) -> int:
+def expiry_ms(instant: object, name: str = "expires_at") -> int:
     if isinstance(instant, timedelta):
-        raise TypeError("expires_at must be a datetime or Unix time; use ttl for a duration")
+        raise TypeError(f"{name} must be a datetime or Unix time; use ttl for a duration")
     if isinstance(instant, datetime):
         if instant.utcoffset() is None:
-            raise InvalidError("expires_at needs a datetime with a time zone")
+            raise InvalidError(f"{name} needs a datetime with a time zone")
         instant = instant.timestamp()
-    return 0 if instant == NEVER else duration_ms("expires_at", instant, INT64_MAX)
+    return 0 if instant == NEVER else duration_ms(name, instant, INT64_MAX)

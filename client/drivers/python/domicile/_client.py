@@ -5,8 +5,8 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mappin
 from typing import TYPE_CHECKING, TypeVar
 
 from . import _native
-from ._arguments import (INT64_MAX, UINT64_MAX, Data, Duration, as_bytes, as_flag, as_integer, as_keys,
-                         as_optional_text, as_text, duration_ms)
+from ._arguments import (INT64_MAX, UINT64_MAX, Data, Duration, Instant, as_bytes, as_flag, as_integer, as_keys,
+                         as_optional_text, as_text, duration_ms, expiry_ms)
 from ._connection import Connection, ConnectOptions, Endpoints, Pem, parse_settings
 from ._errors import Error, NotFoundError, make_error
 from ._feed import AsyncFeed, FeedInfo
@@ -201,6 +201,26 @@ class AsyncClient:
         call = _native.subject_receipt(await self._handle(), as_bytes(subject), as_optional_text("home", home),
                                        encode_options(options, WriteOptions))
         return receipt_of(await self._wait(call, writes=True))
+
+    async def subject_hold(self, subject: Data, reason: str, preserve: bool = False, until: Instant | None = None,
+                           **options: Unpack[WriteOptions]) -> int:
+        """Places a legal hold, which defers erasures, and returns its ID. With `preserve`, no key can be changed."""
+        call = _native.subject_hold(await self._handle(), as_bytes(subject), as_text("reason", reason),
+                                    as_flag("preserve", preserve), expiry_ms(until, "until"),
+                                    encode_options(options, WriteOptions))
+        return write_result_of(await self._wait(call, writes=True)).version
+
+    async def subject_release(self, subject: Data, hold_id: int, **options: Unpack[WriteOptions]) -> None:
+        """Releases a legal hold. Raises NotFoundError if the subject has none with this ID."""
+        call = _native.subject_release(await self._handle(), as_bytes(subject),
+                                       as_integer("hold_id", hold_id, 1, UINT64_MAX),
+                                       encode_options(options, WriteOptions))
+        check(await self._wait(call, writes=True))
+
+    async def subject_holds(self, subject: Data, **options: Unpack[GetOptions]) -> str:
+        """Returns the subject's legal holds and deferred erasures as JSON."""
+        call = _native.subject_holds(await self._handle(), as_bytes(subject), encode_options(options, GetOptions))
+        return (value_of(await self._wait(call)) or b"").decode()
 
     async def subject_list(self, prefix: Data, limit: int | None = None,
                            **options: Unpack[RangeOptions]) -> AsyncIterator[Located]:

@@ -108,6 +108,11 @@ class OutOfBoundsError(Error):
     value: int = 0  # The counter's current value.
 
 
+class HeldError(Error):
+    """A legal hold preserves the key, so nothing was written. From an erasure: it is deferred until the release."""
+    status = 22
+
+
 _TYPES = {kind.status: kind for kind in Error.__subclasses__()}
 
 

@@ -292,6 +292,39 @@ static PyObject *subject_receipt(PyObject *Py_UNUSED(module), PyObject *args)
 	return start_with_home(dom_subject_receipt, args);
 }
 
+static PyObject *subject_hold(PyObject *Py_UNUSED(module), PyObject *args)
+{
+	dom_client *client;
+	dom_bytes subject;
+	const char *reason;
+	int preserve;
+	long long until_ms;
+	dom_options options;
+
+	if (!PyArg_ParseTuple(args, "O&O&spLO&", to_client, &client, to_bytes, &subject, &reason, &preserve, &until_ms,
+		    to_options, &options))
+		return NULL;
+	return wrap_call(
+		dom_subject_hold(client, subject, reason, preserve ? DOM_HOLD_PRESERVE : 0, until_ms, &options));
+}
+
+static PyObject *subject_release(PyObject *Py_UNUSED(module), PyObject *args)
+{
+	dom_client *client;
+	dom_bytes subject;
+	unsigned long long id;
+	dom_options options;
+
+	if (!PyArg_ParseTuple(args, "O&O&KO&", to_client, &client, to_bytes, &subject, &id, to_options, &options))
+		return NULL;
+	return wrap_call(dom_subject_release(client, subject, id, &options));
+}
+
+static PyObject *subject_holds(PyObject *Py_UNUSED(module), PyObject *args)
+{
+	return start_with_key(dom_subject_holds, args);
+}
+
 static PyObject *subject_list(PyObject *Py_UNUSED(module), PyObject *args)
 {
 	return start_with_range(dom_subject_list, args);
@@ -340,6 +373,9 @@ PyMethodDef operation_functions[] = {
 	{ "subject_erase", subject_erase, METH_VARARGS, NULL },
 	{ "subject_wait", subject_wait, METH_VARARGS, NULL },
 	{ "subject_receipt", subject_receipt, METH_VARARGS, NULL },
+	{ "subject_hold", subject_hold, METH_VARARGS, NULL },
+	{ "subject_release", subject_release, METH_VARARGS, NULL },
+	{ "subject_holds", subject_holds, METH_VARARGS, NULL },
 	{ "subject_list", subject_list, METH_VARARGS, NULL },
 	{ "subject_export", subject_export, METH_VARARGS, NULL },
 	{ "alias_set", alias_set, METH_VARARGS, NULL },

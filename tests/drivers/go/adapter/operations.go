@@ -128,6 +128,20 @@ func (r *request) run(c *domicile.Client, opts []domicile.Option) error {
 		return r.subject(c.MoveSubject(ctx, subject, to, opts...))
 	case "subject_erase":
 		return r.subject(c.EraseSubject(ctx, subject, opts...))
+	case "subject_hold":
+		hold := domicile.Hold{Reason: r.fields["reason"], Preserve: r.number("preserve") == 1}
+		if r.has("until_ms") {
+			hold.Until = time.UnixMilli(int64(r.number("until_ms")))
+		}
+		id, err := c.HoldSubject(ctx, subject, hold, opts...)
+		r.set("version", id)
+		return err
+	case "subject_release":
+		return c.ReleaseSubject(ctx, subject, r.number("version"), opts...)
+	case "subject_holds":
+		holds, err := c.SubjectHolds(ctx, subject, opts...)
+		r.setHex("holds", holds)
+		return err
 	case "subject_receipt":
 		return r.receipt(c.SubjectReceipt(ctx, subject, to, opts...))
 	}

@@ -40,6 +40,7 @@ public class DomicileException extends RuntimeException {
             case Status.ACCESS_DENIED -> new AccessDenied(reply);
             case Status.REPLACED -> new Replaced(reply);
             case Status.OUT_OF_BOUNDS -> new OutOfBounds(reply);
+            case Status.HELD -> new Held(reply);
             default -> new DomicileException(reply);
         };
     }
@@ -232,6 +233,15 @@ public class DomicileException extends RuntimeException {
         private static final long serialVersionUID = 1;
 
         private Cancelled(Reply reply) {
+            super(reply);
+        }
+    }
+
+    /** A legal hold preserves the key, so nothing was written. From an erasure: it is deferred until the release. */
+    public static final class Held extends DomicileException {
+        private static final long serialVersionUID = 1;
+
+        private Held(Reply reply) {
             super(reply);
         }
     }

@@ -73,6 +73,10 @@ final class Native {
     static native long subjectErase(long client, byte[] subject, CallOptions options);
     static native long subjectWait(long client, byte[] subject, CallOptions options);
     static native long subjectReceipt(long client, byte[] subject, byte[] home, CallOptions options);
+    static native long subjectHold(long client, byte[] subject, byte[] reason, boolean preserve, long untilMs,
+            CallOptions options);
+    static native long subjectRelease(long client, byte[] subject, long id, CallOptions options);
+    static native long subjectHolds(long client, byte[] subject, CallOptions options);
     static native long subjectExport(long client, byte[] subject, byte[] cursor, CallOptions options);
 
     static native long aliasSet(long client, byte[] alias, byte[] subject, CallOptions options);

@@ -20,6 +20,7 @@ final class Status {
     static final int ACCESS_DENIED = 19;
     static final int REPLACED = 20;
     static final int OUT_OF_BOUNDS = 21;
+    static final int HELD = 22;
 
     private Status() { }
 }

@@ -1,5 +1,6 @@
 package domicile;
 
+import java.time.Instant;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
@@ -68,6 +69,28 @@ public final class Subjects {
         return receipt(subject, null, options);
     }
 
+    /** Places a legal hold, which defers erasures, and returns its ID. With {@code preserve}, no key can change. */
+    public Call<Long> hold(Bytes subject, String reason, boolean preserve, Option... options) {
+        return placeHold(subject, reason, preserve, 0, options);
+    }
+
+    /** Places a legal hold that ends by itself. */
+    public Call<Long> hold(Bytes subject, String reason, boolean preserve, Instant until, Option... options) {
+        return placeHold(subject, reason, preserve, Arguments.expiryMillis(until), options);
+    }
+
+    /** Releases a legal hold. Fails with {@link DomicileException.NotFound} if the subject has none with this ID. */
+    public Call<Void> release(Bytes subject, long id, Option... options) {
+        return owner.submit(client -> Native.subjectRelease(client, subject.array(), id, CallOptions.orNull(options)),
+                Reply::toVoid);
+    }
+
+    /** Returns the subject's legal holds and deferred erasures as JSON. */
+    public Call<String> holds(Bytes subject, Option... options) {
+        return owner.submit(client -> Native.subjectHolds(client, subject.array(), CallOptions.orNull(options)),
+                reply -> Reply.text(reply.orThrow().rows()[0].value()));
+    }
+
     /** Returns the subjects of a binding that have keys or aliases. For a part, see {@link Scan#subjectPage}. */
     public Stream<Located> list(Bytes prefix, Option... options) {
         return owner.scan(prefix, options).subjects();
@@ -79,6 +102,14 @@ public final class Subjects {
      */
     public Stream<Entry> export(Bytes subject, Option... options) {
         return new Export(owner, subject, CallOptions.orNull(options)).stream();
+    }
+
+    private Call<Long> placeHold(Bytes subject, String reason, boolean preserve, long untilMs, Option... options) {
+        byte[] text = Arguments.text("reason", reason);
+        return owner.submit(
+                client -> Native.subjectHold(client, subject.array(), text, preserve, untilMs,
+                        CallOptions.orNull(options)),
+                reply -> reply.orThrow().version());
     }
 
     private Call<String> receipt(Bytes subject, byte[] home, Option... options) {
