@@ -1,4 +1,4 @@
-// One customer, which is a subject: its home, copies, aliases and key names. The node decides what the viewer may see.
+// One customer, which is a subject: its home, copies, aliases, key names and holds. The node decides what the viewer may see.
 // The name goes only to the node, and is in no page address and no history.
 import { html } from 'htm/preact';
 import { useState } from 'preact/hooks';
@@ -101,6 +101,32 @@ function Aliases({ path }) {
 	return html`<${Answered} title="Aliases" answer=${useAsked(`v1/subject-aliases/${path}`)} draw=${draw} />`;
 }
 
+/** @typedef {{ id: number, reason: string, author: string, preserve: boolean, placed: string, until: ?string }} Hold */
+/** @typedef {{ kind: string, name: string, requested: string }} DeferredErasure */
+
+/** @param {{ path: string }} properties */
+function Holds({ path }) {
+	/** @type {import('./autopilot.js').Columns<Hold>} */
+	const columns = [
+		['Reason', (row) => row.reason, 'prose'],
+		['Keeps', (row) => (row.preserve ? 'every key unchanged' : 'the customer from erasure')],
+		['Placed by', (row) => row.author],
+		['Placed', (row) => time(row.placed)],
+		['Until', (row) => (row.until ? time(row.until) : 'its release')],
+	];
+	/** @type {import('./autopilot.js').Columns<DeferredErasure>} */
+	const erasure_columns = [
+		['Erases', (row) => html`${row.kind} <code>${row.name}</code>`, 'prose'],
+		['Requested', (row) => time(row.requested)],
+	];
+	/** @param {{ holds: Hold[], deferred_erasures: DeferredErasure[] }[]} items */
+	const draw = ([{ holds, deferred_erasures }]) => html`<div>
+		<${Table} caption="Legal holds" rows=${holds} columns=${columns} empty="The customer is under no hold." />
+		${deferred_erasures.length > 0 && html`<${Table} caption="Deferred erasures" columns=${erasure_columns}
+			rows=${deferred_erasures.map((one) => ({ ...one, id: one.kind + one.name }))} />`}</div>`;
+	return html`<${Answered} title="Legal holds" answer=${useAsked(`v1/subject-holds/${path}`)} draw=${draw} />`;
+}
+
 /**
  * Lists on request, because the access log records each listed key as read.
  * @param {{ prefix: string, path: string, home: string }} properties
@@ -145,7 +171,8 @@ function Found({ binding }) {
 			subject &&
 			html`<${Copies} subject=${subject} binding=${binding} />
 			<div class="columns"><${Aliases} path=${path} />
-				${binding.subject !== 'key' && html`<${KeyNames} prefix=${name + slash} path=${path + slash} home=${subject.home} />`}</div>`
+				${binding.subject !== 'key' && html`<${KeyNames} prefix=${name + slash} path=${path + slash} home=${subject.home} />`}</div>
+			<${Holds} path=${path} />`
 		}
 		${(subject || absent) && html`<${Backups} binding=${binding} /><${AccessHistory} path=${path} />`}
 		<${Receipt} path=${path} argument=${argument} />
