@@ -8,6 +8,7 @@ import steps_damage as damages
 import steps_data as data
 import steps_disaster as disasters
 import steps_disk as disks
+import steps_holds as holds
 import steps_import as imports
 import steps_keys as keys
 import steps_lists as lists
@@ -63,6 +64,7 @@ KINDS = {
     "erase_prefix": Kind(data.erase_prefix, 3, {"prefix": (*PREFIXES, "a/x/", "cust/1/")}, ANY_STATE, None, True),
     "erase_subject": Kind(data.erase_subject, 4, {"subject": SUBJECTS}, ANY_STATE, in_second_cluster=True),
     "erase_list": Kind(lists.erase_list, 2, {"form": tuple(lists.FORMS)}),
+    "hold_subject": Kind(holds.hold_subject, 2, {"subject": SUBJECTS, "preserve": YES_NO, "node": NODES}),
     "audit_access": Kind(data.audit_access, 1, {"key": ("cust/1/p", "cust/2/p")}, ALWAYS, needs=ALL_NODES),
     "rebind": Kind(clusters.rebind, 4, {"prefix": PREFIXES, "policy": POLICIES}, (*ALWAYS, NODE_DOWN)),
     "change_policy": Kind(clusters.change_policy, 2, {"policy": POLICIES, "place": POLICY_PLACES}, ALWAYS),

@@ -1,4 +1,4 @@
-"""The seven invariants, and the record of a broken one."""
+"""The invariants, and the record of a broken one."""
 from enum import Enum
 
 
@@ -10,6 +10,7 @@ class Invariant(Enum):
     ENCRYPTED = "5: a node that encrypts has no key or value in plain text"
     CONTAINED = "6: in an outage, only what needs the missing part fails, and it does so quickly and names the region"
     COPIES = "7: the copies of a shard are equal, and damage is reported until it is acknowledged"
+    HELD = "8: no operation removes held data"
 
 
 class Violation(Exception):
