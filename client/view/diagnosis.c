@@ -396,7 +396,12 @@ static const char *silent_node_fix(const struct diagnosis *diagnosis, const stru
 		state == NODE_HEALTH_DOWN    ? "check the network, and that domiciled is running there"
 		: state == NODE_HEALTH_WIPED ? "if its data volume is not mounted, mount it and restart the node"
 					     : otherwise);
-	return lost_quorum_fix(blame, first, otherwise, fix);
+	if (lost_quorum_fix(blame, first, otherwise, fix) != fix)
+		return otherwise;
+	if (diagnosis->health->regions[node->region].is_down && map_feature(map, FEATURE_UNFILLED))
+		snprintf(fix + strlen(fix), FIX_MAX - strlen(fix),
+			", or replace the region's nodes with `domctl cluster restore` (docs/operations/disaster.md)");
+	return fix;
 }
 
 /* A node of the region that may still return, or else any of its nodes. */

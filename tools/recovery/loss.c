@@ -187,6 +187,7 @@ static int recover(struct step *step, uint64_t scope, const char *failure)
 
 	if (code != EXIT_OK)
 		return code;
+	cluster_start_clock(&step->cluster, step->admin);
 	return recovery_run(recovery) ? EXIT_OK : recovery_fail(step->admin, recovery, failure);
 }
 
@@ -195,6 +196,7 @@ static int fence(struct step *step)
 	int code = await_silence(step);
 
 	step->recovery.lost = *step->lost;
+	cluster_start_clock(&step->cluster, step->admin);
 	if (code == EXIT_OK && !recovery_fence(&step->recovery))
 		code = recovery_fail(step->admin, &step->recovery, "the lost nodes were not fenced");
 	return code;

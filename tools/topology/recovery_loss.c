@@ -30,6 +30,13 @@ static bool is_in_lost_place(const struct recovery *recovery, const struct place
 	return false;
 }
 
+/* Without --lost, the command only continues with the nodes that are fenced. */
+static bool may_be_replaced(const struct recovery *recovery, const struct map_node *node)
+{
+	return node->state != NODE_GONE &&
+	       (flag_given(command_of(recovery), "lost") ? is_in_lost_place(recovery, &node->place) : node->lost);
+}
+
 static bool is_listed(const struct recovery *recovery, const struct map_node *node)
 {
 	const struct cluster_file *file = &recovery->up.deployment->file;
@@ -72,7 +79,7 @@ static int check_listed_nodes(const struct recovery *recovery)
 	for (const struct map_node *node = map->nodes; node < map->nodes + map->node_count; node++) {
 		const struct node_status *status = statuses_node(&up->statuses, node->id);
 
-		if (node->state == NODE_GONE || !is_in_lost_place(recovery, &node->place) || !is_listed(recovery, node))
+		if (!may_be_replaced(recovery, node) || !is_listed(recovery, node))
 			continue;
 		if (node->lost || (begins && (status == NULL || status->json == NULL)))
 			return fail(&up->admin, "DOM-P005", REFUSED,
@@ -80,7 +87,7 @@ static int check_listed_nodes(const struct recovery *recovery)
 				"cluster "
 				"prepare`; otherwise start it",
 				"%s lists node %s, which %s", up->deployment->path, node->place.text,
-				node->lost ? "is fenced" : "does not answer");
+				node->lost ? "is fenced" : "does not answer, or has lost its data");
 	}
 	if (recovery->lost_nodes.count > 0 || !begins)
 		return EXIT_OK;
@@ -103,13 +110,9 @@ static int find_lost_nodes(struct recovery *recovery)
 		return fail(&recovery->up.admin, "DOM-P005", REFUSED,
 			"recover step by step, as docs/operations/lost-shard.md describes",
 			"--lost requires feature level 5, and the cluster is at level %d", map->feature_level);
-	for (const struct map_node *node = map->nodes; node < map->nodes + map->node_count; node++) {
-		const bool named = flag_given(command_of(recovery), "lost") ? is_in_lost_place(recovery, &node->place)
-									    : node->lost;
-
-		if (named && node->state != NODE_GONE && !is_listed(recovery, node))
+	for (const struct map_node *node = map->nodes; node < map->nodes + map->node_count; node++)
+		if (may_be_replaced(recovery, node) && !is_listed(recovery, node))
 			(void)node_set_add(&recovery->lost_nodes, node->id);
-	}
 	return check_listed_nodes(recovery);
 }
 
@@ -396,12 +399,12 @@ static void restore_and_finish(struct recovery *recovery)
 		send_target_keys(recovery);
 	prepare_subjects(recovery);
 	recovery_restore_lost_policies(recovery);
+	recovery_resume_archives(recovery);
 	if (!has_all_shards)
 		return;
 	remove_lost_nodes(recovery);
 	if (!map_has_unfilled_policy(up->session.map) && loss_reconcile(&up->admin, LOSS_AFTER_RESTORE) != EXIT_OK)
 		recovery_keep_failure(recovery);
-	recovery_resume_archives(recovery);
 }
 
 int recovery_replace_lost_nodes(struct recovery *recovery)
@@ -427,7 +430,9 @@ int recovery_replace_lost_nodes(struct recovery *recovery)
 	else
 		recovery_keep_failure(recovery);
 	up_restart_wait(up);
-	if (up_wait_until_settled(up) != EXIT_OK)
+	if (recovery->failure.error != NULL || json_object_size(recovery->blocked) > 0)
+		up_survey(up); /* The cluster cannot become healthy in this run. */
+	else if (up_wait_until_settled(up) != EXIT_OK)
 		recovery_keep_failure(recovery);
 	errors_divert(NULL, NULL);
 	return recovery_report(recovery);

@@ -23,6 +23,10 @@ static void add_nodes(const struct recovery *recovery, json_t *items)
 				json_string(
 					node->lost ? "it is fenced already, and is decommissioned once it is replaced"
 						   : "it can never return, and is decommissioned once it is replaced"));
+	for (uint32_t i = 0; i < file->topology.region_count; i++)
+		if (map_region_find(map, file->topology.regions[i].name) == NULL)
+			add(items, "region", file->topology.regions[i].name, true, "join",
+				json_string("it is new, and owners may have to approve it"));
 	for (uint32_t i = 0; i < file->node_count; i++) {
 		const char *place = file->nodes[i].place.text;
 
@@ -31,6 +35,20 @@ static void add_nodes(const struct recovery *recovery, json_t *items)
 		else if (map_node_by_place(map, place) == NULL)
 			add(items, "node", place, true, "join", json_string("it is new"));
 	}
+}
+
+/* A restore cannot read a target whose keys only the lost nodes had, unless the file has them. */
+static void add_unusable_targets(const struct recovery *recovery, json_t *items)
+{
+	static struct kept_error error;
+	const struct file_targets *listed = &recovery->up.file->targets;
+
+	errors_divert(errors_keep, &error);
+	for (const struct file_target *at = listed->at; at < listed->at + listed->count; at++)
+		if (up_find_secret(&recovery->up, &at->key) != EXIT_OK ||
+			up_find_secret(&recovery->up, &at->credentials) != EXIT_OK)
+			add(items, "target", at->target.name, true, "none", json_string(error.why));
+	errors_divert(NULL, NULL);
 }
 
 /* By the map. Only the new nodes may be able to read the target. */
@@ -78,6 +96,7 @@ void recovery_show_plan(const struct recovery *recovery)
 	json_t *items = json_array();
 
 	add_nodes(recovery, items);
+	add_unusable_targets(recovery, items);
 	add_group(items, "meta", "meta", plan->meta);
 	for (const struct policy_fate *at = plan->policies; at < plan->policies + plan->policy_count; at++) {
 		if (at->fate == FATE_LOST || policy_is_lost(map, at->name))

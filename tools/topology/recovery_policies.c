@@ -286,8 +286,8 @@ static bool is_left_to(const struct recovery *recovery, const struct inherited_p
 	const struct ancestor *owner = lineage_find(&map->lineage, policy->cluster);
 	const struct ancestor *candidate = lineage_find(&map->lineage, cluster);
 
-	if (candidate == NULL || json_object_get(recovery->blocked, policy->name) != NULL ||
-		(owner != NULL ? candidate > owner : !policy_is_lost(map, policy->name)))
+	if (candidate == NULL ||
+		(recovery->in_place ? !policy_is_lost(map, policy->name) : owner == NULL || candidate > owner))
 		return false;
 	return candidate == owner || (json_object_get(recovery->without_backup, policy->name) != NULL &&
 					     inventory_holders_of(map, policy->name) == 0);
@@ -413,6 +413,23 @@ void recovery_restore_policies(struct recovery *recovery)
 
 /* --- in a cluster that has survived ------------------------------------------------------------------------- */
 
+/* If so, an ancestor's backup must not stand in for it unasked, even if no target has it now. */
+static bool may_have_own_backup(const struct cluster_map *map, const char *name)
+{
+	const uint64_t policy = map_policy_by_name(map, name)->id;
+	const struct removed_targets *removed = &map->inventory->removed;
+	uint32_t count;
+	const struct backup_stream *streams = backup_streams_of(&map->backup, policy, &count);
+
+	for (uint32_t i = 0; i < count; i++)
+		if (streams[i].last != 0)
+			return true;
+	for (const struct removed_target *at = removed->at; at < removed->at + removed->count; at++)
+		if (at->incomplete || removed_target_may_hold(at, policy))
+			return true;
+	return false;
+}
+
 /* A cluster without backups of its own would get those of an ancestor, or of a stranger. */
 static void restore_own(struct recovery *recovery, json_t *policies)
 {
@@ -429,8 +446,11 @@ static void restore_own(struct recovery *recovery, json_t *policies)
 
 		if (code != EXIT_OK)
 			recovery_note_problem(recovery, recovery->policy_problems, policy);
-		if (code != EXIT_OK || !may_restore(recovery, &survey, policy))
-			json_array_remove(policies, i);
+		if (code == EXIT_OK && may_restore(recovery, &survey, policy))
+			continue;
+		if (may_have_own_backup(recovery->up.session.map, policy))
+			json_object_del(recovery->without_backup, policy);
+		json_array_remove(policies, i);
 	}
 	restore_together(recovery, NULL, NULL, policies, false);
 	restore_survey_free(&survey); /* NOLINT(*.StackAddressEscape): command_line() drops old flags. */
@@ -452,7 +472,7 @@ void recovery_restore_lost_policies(struct recovery *recovery)
 	if (json_array_size(policies) > 0)
 		restore_own(recovery, policies);
 	json_decref(policies);
-	for (uint32_t i = session->map->lineage.count; i-- > 0 && map_has_unfilled_policy(session->map);)
+	for (uint32_t i = session->map->lineage.count; i-- > 0 && json_object_size(recovery->without_backup) > 0;)
 		restore_rest(recovery, session->map->lineage.at[i]);
 }
 
