@@ -22,6 +22,7 @@
 #include "client/view/unfilled.h"
 #include "client/view/writable.h"
 #include "wire/message.h"
+#include "policy/restore/unfilled.h"
 
 enum {
 	DAYS_SOON = 30,			    /* of a certificate */
@@ -379,6 +380,8 @@ static const char *silent_node_fix(const struct diagnosis *diagnosis, const stru
 	const struct cluster_map *map = diagnosis->map;
 	char first[FIX_MAX / 4 * 3];
 
+	if (node->lost && map_has_lost_policy(map))
+		return "a recovery has fenced it for good; start the new nodes, and run `domctl cluster restore` again";
 	if (node->lost)
 		return lost_quorum_fix(blame, "a recovery has fenced it for good, so",
 			"a recovery has fenced it for good: run `domctl node drain NODE`, then `domctl node "

@@ -217,7 +217,7 @@ int loss_fence(const struct invocation *admin, const struct node_set *lost, cons
 	return end(&step, code == EXIT_OK ? fence(&step) : code);
 }
 
-/* UF1: a node with an older map would serve an empty shard. */
+/* UF1: a node with an older map would serve an empty shard. A fenced region gets neither maps nor shards. */
 static int await_map(struct step *step, uint64_t epoch)
 {
 	const struct survey *survey = &step->recovery.survey;
@@ -229,7 +229,9 @@ static int await_map(struct step *step, uint64_t epoch)
 			return recovery_fail(step->admin, &step->recovery, "the shards were not recovered");
 		behind = 0;
 		for (unsigned i = 0; i < survey->count; i++)
-			behind = survey->nodes[i]->facts.map_epoch < epoch ? survey->nodes[i]->id : behind;
+			if (survey->nodes[i]->facts.map_epoch < epoch &&
+				!map_node_fenced(step->recovery.map, survey->nodes[i]->id))
+				behind = survey->nodes[i]->id;
 	} while (behind != 0 && step->recovery.io.pause(step->recovery.io.arg));
 	if (behind == 0)
 		return EXIT_OK;

@@ -190,28 +190,6 @@ static int recover_shards(struct recovery *recovery)
 	return code == EXIT_OK ? session_refresh(&up->session) : code;
 }
 
-/* This needs no new node, so the surviving policies serve again even if the rest has to wait. */
-static int fence_and_recover(struct recovery *recovery)
-{
-	struct up *up = &recovery->up;
-	const bool recovers_meta = recovery->plan.meta == FATE_RECOVERED;
-
-	deployment_progress(up->deployment, "fencing the lost nodes%s", recovers_meta ? ", and recovering meta" : "");
-	int code = loss_fence(&up->admin, &recovery->lost_nodes, &recovery->plan);
-
-	if (code == EXIT_OK && recovers_meta && signed_rules_required(&up->session.map->signed_rules))
-		fputs("the rules are signed: restart all clients, and check `domctl rules status`\n", stderr);
-	if (code == EXIT_OK) {
-		session_close(&up->session);
-		code = up_connect(up);
-	}
-	if (code == EXIT_OK)
-		code = mark_lost_policies(recovery);
-	if (code == EXIT_OK)
-		deployment_progress(up->deployment, "recovering the shards that have a surviving copy");
-	return code == EXIT_OK ? recover_shards(recovery) : code;
-}
-
 /* `region fence` would also shut out the new nodes. The lost ones now have fences of their own. */
 static int readmit_regions(struct recovery *recovery)
 {
@@ -233,6 +211,30 @@ static int readmit_regions(struct recovery *recovery)
 	return code;
 }
 
+/* This needs no new node, so the surviving policies serve again even if the rest has to wait. */
+static int fence_and_recover(struct recovery *recovery)
+{
+	struct up *up = &recovery->up;
+	const bool recovers_meta = recovery->plan.meta == FATE_RECOVERED;
+
+	deployment_progress(up->deployment, "fencing the lost nodes%s", recovers_meta ? ", and recovering meta" : "");
+	int code = loss_fence(&up->admin, &recovery->lost_nodes, &recovery->plan);
+
+	if (code == EXIT_OK && recovers_meta && signed_rules_required(&up->session.map->signed_rules))
+		fputs("the rules are signed: restart all clients, and check `domctl rules status`\n", stderr);
+	if (code == EXIT_OK) {
+		session_close(&up->session);
+		code = up_connect(up);
+	}
+	if (code == EXIT_OK)
+		code = readmit_regions(recovery);
+	if (code == EXIT_OK)
+		code = mark_lost_policies(recovery);
+	if (code == EXIT_OK)
+		deployment_progress(up->deployment, "recovering the shards that have a surviving copy");
+	return code == EXIT_OK ? recover_shards(recovery) : code;
+}
+
 /* A node of the file that answers, and that placement cannot use yet; or NULL. */
 static const struct cluster_file_node *find_joining_node(const struct up *up)
 {
@@ -249,11 +251,10 @@ static int join_new_nodes(struct recovery *recovery)
 {
 	struct up *up = &recovery->up;
 	char reason[REASON_SIZE];
-	int code = readmit_regions(recovery);
 
 	up_restart_wait(up);
-	if (code == EXIT_OK)
-		code = up_add_members(up);
+	int code = up_add_members(up);
+
 	while (code == EXIT_OK && find_joining_node(up) != NULL) {
 		snprintf(reason, sizeof(reason), "node %s has not joined", find_joining_node(up)->place.text);
 		code = up_keep_waiting(up, reason);
