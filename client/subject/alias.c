@@ -238,11 +238,16 @@ static unsigned rank_of(const struct dom_call *lookup)
 /* `lookup` is NULL if there is no directory to ask. */
 static void end_absent(struct dom_call *call, const struct dom_call *lookup)
 {
-	const char *awaited = awaited_home_of_aliases(router_map(call->client->router));
+	const struct cluster_map *map = router_map(call->client->router);
+	const char *awaited = awaited_home_of_aliases(map);
 	char why[ROUTER_WHY_MAX];
 
 	if (awaited != NULL)
 		call_end(call, STATUS_QUORUM_UNAVAILABLE, awaited_home_explain(awaited, "alias", why, sizeof(why)));
+	else if (homes_may_be_unknown(map))
+		call_end(call, STATUS_QUORUM_UNAVAILABLE,
+			"the cluster has no subject binding yet, and a backup may have the alias; finish `domctl "
+			"cluster restore` or `domctl cluster up`");
 	else if (lookup == NULL)
 		call_end(call, STATUS_NOT_FOUND, "the cluster has no subject binding, and so no aliases");
 	else

@@ -59,6 +59,11 @@ const char *awaited_home_of_aliases(const struct cluster_map *map)
 	return NULL;
 }
 
+bool homes_may_be_unknown(const struct cluster_map *map)
+{
+	return map->restores->all_unfilled || (map->policy_count == 0 && map_feature(map, FEATURE_UNFILLED));
+}
+
 const char *awaited_home_explain(const char *home, const char *thing, char *out, size_t size)
 {
 	struct text text;

@@ -12,6 +12,9 @@ bool policy_is_wholly_awaited(const struct cluster_map *map, uint64_t policy);
 const char *awaited_home_of(const struct cluster_map *map, const struct map_binding *binding);
 /* The same for all bindings, also those that are not restored yet, since an alias is unique across them. */
 const char *awaited_home_of_aliases(const struct cluster_map *map);
+/* Whether the cluster cannot know yet which homes it awaits: `cluster restore` has read no backup, or may be about to
+ * say that it has begun. */
+bool homes_may_be_unknown(const struct cluster_map *map);
 
 /* Writes the error into `out`, and returns that. `thing` is what the home may have, such as "subject". */
 const char *awaited_home_explain(const char *home, const char *thing, char *out, size_t size);
