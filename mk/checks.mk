@@ -32,7 +32,7 @@ help:
 	  'make check           fast checks: format, layers, build, purity, asserts, unit' \
 	  'make unit            unit tests; FILTER=unit/base selects programs, UNIT_TEST=name selects tests' \
 	  'make sim             simulator; SEED=n replays one run, RUNS=n runs n seeds, JOBS=n in parallel; SCENARIO=name; EVERYTHING=1' \
-	  'make lifecycle       a seeded operator and application against real nodes; SEED=n RUNS=n OUTAGE=yes DISASTER=yes NETWORK=yes' \
+	  'make lifecycle       a seeded operator and application against real nodes; SEED=n RUNS=n OUTAGE=yes DISASTER=yes JURISDICTIONS=yes NETWORK=yes' \
 	  'make mutants         check that the tests detect violations of the safety rules; FILTER=name' \
 	  'make scale           simulate map size, traffic and recovery at NODES=200 SHARDS=50000' \
 	  'make soak            fail if memory, descriptors, disk, map or CPU grow with age; MINUTES=100' \
@@ -194,7 +194,8 @@ lifecycle: $(LIFECYCLE_NEEDS)
 	  $(if $(RUNS),--runs $(RUNS)) $(if $(JOBS),--jobs $(JOBS)) $(if $(STEPS),--steps $(STEPS)) $(if $(SHRINK),--shrink $(SHRINK)) \
 	  $(if $(KEEP_GOING),--keep-going) $(if $(TARGETS),--targets $(TARGETS)) $(if $(ENCRYPTION),--encryption $(ENCRYPTION)) \
 	  $(if $(OUTAGE),--outage $(OUTAGE)) $(if $(DISASTER),--disaster $(DISASTER)) $(if $(DAMAGE),--damage $(DAMAGE)) \
-	  $(if $(NETWORK),--network $(NETWORK)) $(if $(REPLAY),--replay '$(REPLAY)')
+	  $(if $(NETWORK),--network $(NETWORK)) $(if $(JURISDICTIONS),--jurisdictions $(JURISDICTIONS)) \
+	  $(if $(REPLAY),--replay '$(REPLAY)')
 	$(Q)$(if $(if $(CUSTOMERS),,$(SEED)$(REPLAY)$(BIN)),,PATH=$(abspath $(OUT)/bin):$$PATH PYTHONPATH=$(abspath $(PYTHON_SITE)) tests/lifecycle/customers.py)
 
 # --- installation ----------------------------------------------------------------------------------

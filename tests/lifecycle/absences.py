@@ -1,7 +1,9 @@
 """Checks how a cluster treats the targets, policies and feeds that it lacks."""
+from collections.abc import Set
 from typing import Any
 
 from administration import insist, read_status
+from diagnosis import check_verdicts
 from feeds import feeds_in, is_elsewhere
 from processes import Result
 from rules import KEYS
@@ -28,26 +30,52 @@ def check_stand_ins(world: World) -> None:
 
 
 def check_unfilled(world: World) -> None:
-    """A policy that `cluster restore` has yet to fill refuses requests and backups, and the verdict says so."""
+    """bank.py checks the other requests and ports."""
     site, model = world.site, world.model
     unfilled = site.expectations.unfilled
-    if (read_status(site).exit != 0) != bool(unfilled):
-        world.report(Invariant.WHOLE, "the verdict disagrees with what is unfilled", str(sorted(unfilled)))
     for policy, key in {model.policy_of(key) or "": key for key in KEYS if model.policy_of(key) in unfilled}.items():
-        region = ("--as-region", min(model.regions_of(key)))
-        for command in (("key", "get", key, *region), ("key", "delete", key, *region),
+        for command in (("key", "get", key, "--as-region", min(model.regions_of(key))),
                         ("backup", "create", "--policy", policy)):
             if (result := site.cluster.domctl(*command)).exit in (0, 1):
                 world.report(Invariant.WHOLE, f"an unfilled policy accepts {result.verb}", str(result))
 
 
+def own_backups(world: World) -> list[dict[str, Any]]:
+    """In the targets that can be read."""
+    listed = world.site.cluster.domctl("backup", "list").items
+    return [item for item in listed if item["id"].startswith(world.model.lineage[-1][:8])]
+
+
+def check_backups_of_unfilled(world: World, earlier: Set[str] = frozenset()) -> None:
+    """`earlier` has the IDs of the backups from before the policies became unfilled."""
+    unfilled = world.site.expectations.unfilled
+    for item in own_backups(world) if unfilled else ():
+        if item["id"] not in earlier and (taken := unfilled & {entry["policy"] for entry in item["policies"]}):
+            world.report(Invariant.WHOLE, "an unfilled policy is backed up", f"{item['id']} has {sorted(taken)}")
+
+
+def check_table(world: World, result: Result, missing: Set[str], present: Set[str]) -> None:
+    """Compares the final table of `cluster restore` with the nodes, and with the policies that are missing or back."""
+    cluster = world.site.cluster
+    states = {(item["kind"], item["name"].split("/")[-1]): item["state"] for item in result.items}
+    absent = {node.name for node in cluster.nodes if node not in cluster.answering}
+    flaws = [f"policy {name} is {states.get(('policy', name))}" for name in sorted(missing | present)
+             if states.get(("policy", name)) not in (["missing"] if name in missing else ["present", "changed"])]
+    flaws += [f"node {node.name} is {states.get(('node', node.name))}" for node in cluster.nodes
+              if (states.get(("node", node.name)) == "missing") != (node.name in absent)]
+    if result.exit == 0 and "missing" in states.values():
+        flaws.append("the exit code is 0")
+    if flaws:
+        world.report(Invariant.VERDICT, "the table of cluster restore is wrong", f"{flaws}: {result} {result.items}")
+
+
 def check_status(world: World) -> None:
     """What it says of policies is checked by reading their keys."""
-    recovery = world.site.recovery
-    if recovery is None or not recovery.has_begun:
+    status, recovery = check_verdicts(world), world.site.recovery
+    if recovery is None or not recovery.has_begun or not status.items:
         return
     check_unfilled(world)
-    missing = read_missing(world)
+    missing = status.items[0].get("missing", {})
     named = {target["url"] for target in missing.get("targets", [])}
     absent = {world.url_of(name) for name in world.volumes if name not in recovery.attached}
     if named != absent:

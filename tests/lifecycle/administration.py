@@ -116,12 +116,17 @@ def apply_rules(site: Site, change: dict[str, Any]) -> None:
     site.model.adopt(read_rules(site))
 
 
+def create_operator(site: Site, region: str) -> None:
+    if not (site.cluster.home / f"operator-{region}").exists():
+        insist(site, "cert", "create-operator", "--ca-dir", "ca", "--cluster", CLUSTER, "--place", PLACES[region],
+               "--name", region, "--out", f"operator-{region}")
+
+
 def create_secrets(site: Site) -> None:
     """Creates what is kept outside every cluster: the targets' key, and the certificates of the owners."""
     insist(site, "backup", "keygen", "backup.key")
-    issue = ("--ca-dir", "ca", "--cluster", CLUSTER, "--place")
     for owner in OWNERS:
-        insist(site, "cert", "create-operator", *issue, PLACES[owner], "--name", owner, "--out", f"operator-{owner}")
+        create_operator(site, owner)
 
 
 def add_target(world: World, name: str, place: str) -> None:
@@ -166,9 +171,10 @@ def start_serving(world: World) -> None:
     """Sets up the newest site as a cluster of its own, with every feature on."""
     form_cluster(world)
     insist(world.site, "rules", "enable")
+    if world.features.six_nodes or world.features.has_bank:
+        world.site.application.token = create_token(world.site, USER)
     if world.features.six_nodes:
-        world.site.application.token, world.site.application.guest_token = (
-            create_token(world.site, name) for name in (USER, GUEST.removeprefix("token:")))
+        world.site.application.guest_token = create_token(world.site, GUEST.removeprefix("token:"))
     enable_access_control(world.site)
     apply_rules(world.site, world.features.policy_file())
     settle(world.site)

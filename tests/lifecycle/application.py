@@ -53,7 +53,7 @@ class Application:
         self.cluster = cluster
         self.expectations = expectations
         self.password = password
-        # For the HTTP port, in clusters of six nodes.
+        # For the HTTP port, in clusters of six nodes or with a bank.
         self.token = self.guest_token = ""
         self.connections: dict[str, Connection] = {}
         # Whether the command that `call` last ran may take effect once more.
@@ -68,6 +68,11 @@ class Application:
 
     def reconnect(self) -> None:
         self.connections.clear()
+
+    def leave(self, region: str) -> None:
+        self.reconnect()
+        if client := self.native.clients.pop(region, None):
+            client.close()
 
     def connect(self, node: Node, timeout: float = PATIENCE_S) -> Connection:
         connection = Connection(node.host, timeout)
@@ -118,7 +123,8 @@ class Application:
         """Returns the subject's home and state, from a region that may read the home."""
         home, state = None, "none"
         sick = {node.region for node in self.cluster.nodes if node.is_sick}
-        for region in sorted(("fra", "nyc"), key=lambda region: region in sick):
+        for region in sorted((region for region in self.cluster.regions if region != "dub"),
+                             key=lambda region: region in sick):
             reply = self.call(frozenset({region}), "DOM.HOME", subject)
             if isinstance(reply, list):
                 fields = dict(zip(reply[::2], reply[1::2]))

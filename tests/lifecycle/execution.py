@@ -4,9 +4,11 @@ from pathlib import Path
 
 from absences import check_stand_ins, check_status, lacking_targets
 from administration import read_placement, start_serving
+from audits import check_audits
+from bank import banking, check_accounts, open_accounts
 from buckets import Bucket
 from copies import check_damage_logs, compare_copies
-from diagnosis import await_diagnosis, check_diagnosis
+from diagnosis import await_diagnosis, check_verdicts
 from expectations import Unavailable
 from feeds import run_consumers
 from invariants import check_all
@@ -14,10 +16,11 @@ from listing import check_listings
 from needs import META, available, requires
 from processes import Programs
 from rules import Features
-from steps import (BETWEEN_STAGES, DISASTER_KINDS, FEATURES, IN_NETWORK_FAULT, KINDS, WAY_BACK, WITHOUT_SCAN,
-                   WITHOUT_TARGETS, Step)
+from steps import (BETWEEN_STAGES, DISASTER_KINDS, FEATURES, IN_NETWORK_FAULT, JURISDICTION_KINDS, KINDS, WAY_BACK,
+                   WITH_NEW_JURISDICTION, WITHOUT_BANK, WITHOUT_SCAN, WITHOUT_TARGETS, Step)
 from steps_cluster import reshard
 from steps_encryption import change_keys
+from steps_jurisdiction import has_new_jurisdiction
 from steps_network import under_load
 from traffic import check_traffic, keep_crowd_waiting
 from violation import Violation
@@ -36,14 +39,19 @@ def check_outage(world: World) -> None:
     if world.outage.fault == "slow":
         # A disk counts as slow only while it is written to, and the traffic's writes did not wait for it.
         await_diagnosis(world)
-    check_diagnosis(world)
+    check_verdicts(world)
 
 
 def perform(world: World, step: Step) -> None:
     world.site.cluster.note(f"=== {step}")
     load = under_load(world) if step.name in IN_NETWORK_FAULT else nullcontext()
+    if world.site.recovery and step.name not in WITHOUT_BANK:
+        load = banking(world)
+    was_recovering = world.site.recovery is not None
     with requires(world, KINDS[step.name].needs), load:
         KINDS[step.name].function(world, **step.arguments)
+    if was_recovering:
+        check_accounts(world)
     if world.site.state in (State.SERVING, State.OUTAGE) and world.chance.random() < CHANCE_TO_RESHARD:
         with suppress(Unavailable):
             reshard(world)
@@ -54,7 +62,9 @@ def perform(world: World, step: Step) -> None:
     check_all(world, scans=step.name not in WITHOUT_SCAN)
     check_damage_logs(world)
     check_stand_ins(world)
-    check_status(world)
+    if not world.outage:
+        check_status(world)
+    check_audits(world)
     for check in (check_listings, run_consumers):
         with suppress(Unavailable):
             check(world)
@@ -65,6 +75,10 @@ def prepare_for(world: World, step: Step) -> bool:
     kind = KINDS[step.name]
     if step.name == "end_network_fault":
         return world.site.network_fault is not None
+    if step.name == "retire_jurisdiction" and not has_new_jurisdiction(world):
+        return False
+    if has_new_jurisdiction(world) and step.name not in (*JURISDICTION_KINDS, *WITH_NEW_JURISDICTION):
+        perform(world, Step("retire_jurisdiction", {}))
     if world.site.network_fault and step.name not in IN_NETWORK_FAULT:
         perform(world, Step("end_network_fault", {}))
     if len(world.sites) == 1 and step.name == "end_second_cluster":
@@ -88,21 +102,26 @@ def execute(programs: Programs, home: Path, steps: list[Step], keeps_going: bool
     encryption = steps[0].arguments.get("encryption", "no") if programs.help_has("encryption", "rotate") else "no"
     if any(fault.endswith("locked") for fault in faults):
         encryption = "yes"
-    features = Features(encryption=encryption, six_nodes=bool(faults),
+    has_bank = any(step.name in DISASTER_KINDS | JURISDICTION_KINDS for step in steps)
+    features = Features(encryption=encryption, six_nodes=bool(faults), has_bank=has_bank,
                         checks_often=steps[0].arguments.get("checks") == "often",
                         **{name: steps[0].arguments.get(name, "yes") == "yes" for name in FEATURES})
-    world = World(programs, home, features, any(step.name == "step_clocks" for step in steps), keeps_going)
+    loses_directory = features.own_directory and any(
+        step.name == "lose_jurisdiction" and step.arguments.get("where") == "eu" for step in steps)
+    shifts_clocks = loses_directory or any(step.name == "step_clocks" for step in steps)
+    world = World(programs, home, features, shifts_clocks, keeps_going)
     world.changes_disks = (any(step.name in ("fill_disks", "fail_sync") for step in steps)
                            or bool({"full", "slow"} & set(faults)))
     world.network_faults = {step.arguments["fault"] for step in steps if step.name == "begin_network_fault"}
     found: list[tuple[int, Violation]] = []
     index = 0
     try:
-        has_volumes = any(step.name in DISASTER_KINDS for step in steps)
-        if (targets := steps[0].arguments.get("targets", "directory")) != "directory" and not has_volumes:
+        if (targets := steps[0].arguments.get("targets", "directory")) != "directory" and not has_bank:
             world.bucket = Bucket(targets, home)
         world.open_site()
         start_serving(world)
+        if has_bank:
+            open_accounts(world)
         for index, step in enumerate(steps[1:], 1):
             world.chance.seed("; ".join(map(str, steps[:index + 1])))
             world.key_chance.seed(f"keys after {steps[:index + 1]}")
@@ -111,6 +130,7 @@ def execute(programs: Programs, home: Path, steps: list[Step], keeps_going: bool
             if index == len(steps) - 1:
                 run_consumers(world, drain=True)
                 compare_copies(world)
+                check_audits(world, every_one=True)
                 if encryption == "yes" and world.model.by_canary and not world.has_decrypted_values:
                     raise RuntimeError("the model never decrypted a value, so its searches of files proved nothing")
             found += [(index, violation) for violation in world.violations[len(found):]]

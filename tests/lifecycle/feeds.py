@@ -9,13 +9,13 @@ from model import ABSENT, CANARY_SIZE, Model, Value
 from needs import META, available, inherited, reading, to_scan
 from outage import Needs
 from processes import Result, attempts
-from rules import HOMES, Regions, keys_under
+from rules import NEW_HOME, Regions, keys_under
 from violation import Invariant, Violation
 from world import State, World
 
 # The prefix and home of each feed. Rebinds take `a` along, and move keys into and out of `plain-1`.
 FEEDS = {"home-eu": ("cust/", "home-eu"), "home-us": ("cust/", "home-us"), "plain-1": ("", "plain-1"),
-         "a": ("a/", None), "all": ("", None)}
+         "a": ("a/", None), "all": ("", None), NEW_HOME: ("cust/", NEW_HOME)}
 
 
 class FeedLost(Exception):
@@ -35,13 +35,15 @@ def can_create(world: World, prefix: str, home: str | None) -> bool:
     if home is None:
         is_bound = all(model.rules.write_from.get(policy) for policy in model.rules.bindings.values() if policy)
         return is_bound and (prefix != "" or world.features.read_anywhere)
-    return model.rules.has_subjects if prefix == "cust/" else home in model.rules.bindings.values()
+    if prefix == "cust/":
+        return model.rules.has_subjects and home in model.rules.homes
+    return home in model.rules.bindings.values()
 
 
 def create_feed(world: World, name: str, prefix: str, home: str | None) -> None:
     """A client's own feed is tied to its region, so an administrator creates those whose consumer may have to move."""
     consumer = world.site.consumers[name] = Consumer(name, prefix, home, len(world.model.history) - 1)
-    if home in HOMES:
+    if home in world.model.rules.homes:
         world.site.application.native.call(regions_of(world.model, consumer), "feed create", name,
                                            lambda client: client.feed_create(name, prefix, home=home, existing=True))
     else:

@@ -7,9 +7,9 @@ import random
 
 from network import DNS_FAULTS
 from outage import FAULTS, JURISDICTIONS, SCOPES
-from rules import PREFIXES, SUBJECTS
-from steps import (BETWEEN_STAGES, DAMAGE_KINDS, DISASTER_KINDS, ERASURES, FEATURES, IN_NETWORK_FAULT, KINDS,
-                   NETWORK_KINDS, OUTAGE, OUTAGE_KINDS, SERVING, WAY_BACK, Step)
+from rules import NEW_HOME, NEW_JURISDICTION, PREFIXES, SUBJECTS
+from steps import (BETWEEN_STAGES, DAMAGE_KINDS, ERASURES, FEATURES, IN_NETWORK_FAULT, KINDS, OUTAGE, OUTAGE_KINDS,
+                   SERVING, SPECIAL_KINDS, WAY_BACK, WITH_NEW_JURISDICTION, Step)
 from volumes import SIGHTS
 
 ALWAYS_DRAWN = ("put", "backup", "restore", "lose_quorum", *WAY_BACK.values())
@@ -38,8 +38,7 @@ class Generator:
     def __init__(self, seed: int) -> None:
         self.chance = random.Random(seed)
         self.names = [name for name in KINDS
-                      if name not in OUTAGE_KINDS | DISASTER_KINDS | DAMAGE_KINDS | NETWORK_KINDS
-                      and (self.chance.random() < 0.5 or name in ALWAYS_DRAWN)]
+                      if name not in SPECIAL_KINDS and (self.chance.random() < 0.5 or name in ALWAYS_DRAWN)]
         self.favourites = (self.chance.choice(PREFIXES), self.chance.choice(SUBJECTS))
         self.has_late_region = seed % LATE_REGION_EVERY == 0
         self.steps: list[Step] = []
@@ -169,6 +168,27 @@ class Generator:
         other.draw(name, KINDS[name].arguments | ({"size": ("large",)} if family == "narrow" else {}))
         other.add_step_of(list(IN_NETWORK_FAULT))
         other.add("end_network_fault")
+        self.insert(other)
+
+    def add_jurisdictions(self) -> None:
+        """A third one comes and goes, one is lost, or both."""
+        has_third, has_loss = self.chance.choice(((True, False), (False, True), (True, True), (True, True)))
+        if has_third:
+            self.add("add_jurisdiction")
+            if self.chance.random() < 0.4:
+                self.draw("change_policy", KINDS["change_policy"].arguments | {"place": (NEW_JURISDICTION,)})
+            if self.chance.random() < 0.3:
+                self.draw("move_subject", KINDS["move_subject"].arguments | {"home": (NEW_HOME,)})
+            self.add("backup")
+        self.add_step_of(list(WITH_NEW_JURISDICTION))
+        if has_loss:
+            choices = KINDS["lose_jurisdiction"].arguments
+            self.draw("lose_jurisdiction", choices | {"where": choices["where"] + (NEW_JURISDICTION,) * has_third})
+            self.add_step_of(list(ERASURES))
+        if has_third:
+            self.add("retire_jurisdiction")
+
+    def insert(self, other: "Generator") -> None:
         position = other.chance.choice(self.calm_positions)
         self.steps[position:position] = other.steps
         self.calm_positions = [calm + len(other.steps) * (calm > position) for calm in self.calm_positions]
@@ -198,7 +218,7 @@ def has_network_faults(seed: int) -> bool:
 
 
 def generate(seed: int, count: int, outage: list[str] | None, has_disaster: bool, has_damage: bool,
-             network_faults: list[str]) -> list[Step]:
+             network_faults: list[str], has_jurisdictions: bool) -> list[Step]:
     """`outage` is None for a seed without one. `network_faults` are among NETWORK_FAMILIES."""
     generator = Generator(seed)
     generator.draw("features", FEATURES)
@@ -215,6 +235,10 @@ def generate(seed: int, count: int, outage: list[str] | None, has_disaster: bool
     other = Generator(seed + (1 << 64))
     for family in network_faults:
         generator.insert_network_fault(family, other)
+    if has_jurisdictions:
+        other = Generator(seed + (2 << 64))
+        other.add_jurisdictions()
+        generator.insert(other)
     if has_damage:
         generator.insert_damage()
     return generator.steps

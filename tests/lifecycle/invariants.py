@@ -11,7 +11,7 @@ from application import Refusal
 from expectations import Unavailable
 from model import CANARY_LETTERS, CANARY_SIZE, Value
 from needs import available, inherited, to_look_up, to_read, to_scan
-from processes import PLACES, Node, attempts
+from processes import Node, attempts
 from rules import ALIASES, KEYS, SUBJECTS, aliases_under, subject_of
 from violation import Invariant, Violation
 from world import State, World
@@ -19,6 +19,7 @@ from world import State, World
 # Shorter names would occur by chance in random bytes.
 SEARCHED_KEYS = [key for key in KEYS if len(key) >= 7]
 _MARK_LETTERS = bytes(byte in CANARY_LETTERS for byte in range(256))
+_ZEROS = bytes(16384)
 
 
 def canaries_in(data: bytes) -> Iterator[bytes]:
@@ -29,13 +30,22 @@ def canaries_in(data: bytes) -> Iterator[bytes]:
         at = marks.find(run, at + 1)
 
 
+def without_padding(data: bytes) -> bytes:
+    """Most of a journal segment is zeros, and searching them costs more than all other checks."""
+    end = len(data)
+    while data.endswith(_ZEROS, 0, end):
+        end -= len(_ZEROS)
+    return data[:end + len(_ZEROS)]
+
+
 def files_under(directory: Path) -> Iterator[tuple[str, bytes]]:
     for folder, _, names in os.walk(directory):
         for name in names:
             try:
-                yield os.path.relpath(f"{folder}/{name}", directory), Path(folder, name).read_bytes()
+                data = without_padding(Path(folder, name).read_bytes())
             except FileNotFoundError:
                 continue
+            yield os.path.relpath(f"{folder}/{name}", directory), data
 
 
 def values_in(world: World, data: bytes) -> set[Value]:
@@ -202,7 +212,8 @@ def check_aliases(world: World) -> None:
                 check_alias_list(world, subject)
         for alias in world.model.values_of(ALIASES):
             home = world.model.policy_of(alias.key) if world.model.permitted(alias.key) == {alias} else None
-            for region in PLACES if world.model.policy_of(alias.key) not in world.site.expectations.unfilled else ():
+            is_filled = world.model.policy_of(alias.key) not in world.site.expectations.unfilled
+            for region in world.site.cluster.regions if is_filled else ():
                 if available(world, to_look_up(world, home, region) | inherited(world, [alias.key])):
                     check_lookup(world, alias, region)
 

@@ -4,7 +4,7 @@ import domicile
 from invariants import check_value, check_whole_value
 from model import ABSENT
 from needs import available, inherited, reading, to_read, to_scan
-from rules import HOMES, KEYS, SUBJECTS, Regions, is_regular, keys_under, rows_under
+from rules import KEYS, SUBJECTS, Regions, is_regular, keys_under, rows_under
 from violation import Invariant
 from world import State, World
 
@@ -64,7 +64,7 @@ def check_listings(world: World) -> None:
     rules = world.model.rules
     if not world.has_level_3 or not rules.has_subjects or world.site.state in (State.EMPTY, State.RESTORING):
         return
-    for home in HOMES:
+    for home in rules.homes:
         if available(world, reading(home) | inherited(world, keys_under("cust/"))):
             check_range(world, rules.store_in[home], "cust/", home)
             check_subject_list(world, rules.store_in[home], home)

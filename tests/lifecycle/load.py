@@ -24,7 +24,7 @@ from typing import TypeVar
 
 import domicile
 
-from processes import PATIENCE_S, PLACES
+from processes import FIRST_REGIONS, PATIENCE_S
 from rules import REGULAR
 
 Result = TypeVar("Result")
@@ -151,7 +151,7 @@ class Load:
 async def main(kind: str, control_fd: str, certs: str, seeds: str) -> None:
     with socket.socket(fileno=int(control_fd)) as control:
         async with AsyncExitStack() as stack:
-            regions = list(PLACES) * (BURSTS[kind].clients // len(PLACES))
+            regions = FIRST_REGIONS * (BURSTS[kind].clients // len(FIRST_REGIONS))
             load = Load(BURSTS[kind], [await stack.enter_async_context(await domicile.connect_async(
                 seeds.split(","), connect_timeout=PATIENCE_S, ca_file=Path(certs, "cas.pem"),
                 cert_file=Path(certs, f"client-{region}.crt"), key_file=Path(certs, f"client-{region}.key")))

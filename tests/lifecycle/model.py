@@ -55,6 +55,7 @@ class Backup:
     # None if it has all policies.
     policy: str | None
     feeds: frozenset[str]
+    rules: Rules
 
 
 @dataclass(frozen=True)

@@ -10,7 +10,7 @@ from typing import TypeVar
 import domicile
 
 from expectations import Expectations
-from processes import CLOCKS_WERE_AHEAD, PATIENCE_S, PLACES, PORT, Cluster, attempts
+from processes import CLOCKS_WERE_AHEAD, PATIENCE_S, PORT, Cluster, attempts
 from violation import Invariant, Violation
 
 Result = TypeVar("Result")
@@ -27,13 +27,15 @@ class NativeClients:
         # Whether the operation that `call` last ran may take effect once more.
         self.left_in_doubt = False
 
+    def connect(self, region: str, timeout: float) -> domicile.Client:
+        certs = self.cluster.home / "certs"
+        return domicile.connect([f"{node.host}:{PORT}" for node in self.cluster.answering], connect_timeout=timeout,
+                                ca_file=certs / "cas.pem", cert_file=certs / f"client-{region}.crt",
+                                key_file=certs / f"client-{region}.key")
+
     def client_in(self, region: str) -> domicile.Client:
         if region not in self.clients:
-            certs = self.cluster.home / "certs"
-            self.clients[region] = domicile.connect(
-                [f"{node.host}:{PORT}" for node in self.cluster.answering], connect_timeout=PATIENCE_S,
-                ca_file=certs / "cas.pem", cert_file=certs / f"client-{region}.crt",
-                key_file=certs / f"client-{region}.key")
+            self.clients[region] = self.connect(region, PATIENCE_S)
         return self.clients[region]
 
     def call_once(self, region: str, operation: Callable[[domicile.Client], Result]) -> Result:
@@ -50,7 +52,8 @@ class NativeClients:
              if_not_restored: Callable[[], Result] | None = None) -> Result:
         """For operations that some region may do. Even a refusal is retried, because a client's rules can be old."""
         self.left_in_doubt, began = False, time.monotonic()
-        regions = sorted(PLACES if elsewhere else first_choice, key=lambda region: region not in first_choice)
+        regions = sorted(self.cluster.regions if elsewhere else first_choice,
+                         key=lambda region: region not in first_choice)
         for _ in attempts():
             self.cluster.check_alive()
             for region in regions:

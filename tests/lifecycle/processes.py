@@ -2,6 +2,7 @@
 import json
 import os
 import shutil
+import signal
 import socket
 import subprocess
 import threading
@@ -17,7 +18,9 @@ from decryption import Decryptor
 from violation import Invariant, Violation
 
 CLUSTER = "acme"
-PLACES = {"fra": "eu/de/fra", "dub": "eu/ie/dub", "nyc": "us/nyc"}
+PLACES = {"fra": "eu/de/fra", "dub": "eu/ie/dub", "nyc": "us/nyc", "zrh": "ch/zrh"}
+# A cluster starts with these.
+FIRST_REGIONS = ("fra", "dub", "nyc")
 PORT, HTTP_PORT, REDIS_PORT = 17470, 17471, 17479
 # Only a failing run waits this long, so it can be generous enough for an overloaded machine.
 PATIENCE_S = float(os.environ.get("PATIENCE", "120"))
@@ -33,6 +36,10 @@ LOCKABLE_POLICY = "home-eu"
 
 _children: set["subprocess.Popen[bytes]"] = set()
 _children_lock = threading.Lock()
+
+
+def jurisdiction_of(region: str) -> str:
+    return PLACES[region].split("/")[0]
 
 
 def spawn(command: list[str], **options: Any) -> "subprocess.Popen[bytes]":
@@ -198,7 +205,10 @@ class Cluster:
         self.checks_often = checks_often
         # Those that a supervisor restarts if they stop after a failed sync.
         self.supervised: list[Node] = []
+        self.regions = list(FIRST_REGIONS)
         self.nodes: list[Node] = []
+        # Members that the topology file no longer lists, because their jurisdiction is being restored.
+        self.lost_nodes: list[Node] = []
         self.nodes_ever = 0
         self.directory.mkdir()
         for shared in ("ca", "certs"):
@@ -228,7 +238,8 @@ class Cluster:
             path.unlink()
 
     def encryption_flags(self, node: Node) -> list[str]:
-        own = {LOCKABLE_POLICY: f"file:{self.key_path(node, 'policy')}"} if node.region != "nyc" else {}
+        is_in_eu = jurisdiction_of(node.region) == "eu"
+        own = {LOCKABLE_POLICY: f"file:{self.key_path(node, 'policy')}"} if is_in_eu else {}
         return [f"--encryption.key=file:{self.key_path(node, 'node')}", f"--encryption.policies={json.dumps(own)}",
                 "--encryption.check_every=300ms", "--encryption.rewrite_within=10s"] if self.encrypts else []
 
@@ -245,7 +256,7 @@ class Cluster:
         """The healthy ones come first."""
         return sorted((node for node in self.running if not node.is_silent), key=lambda node: node.is_sick)
 
-    def add_nodes(self, regions: list[str]) -> None:
+    def add_nodes(self, regions: list[str], start: bool = True) -> None:
         for region in regions:
             self.nodes_ever += 1
             name = f"n{self.nodes_ever}"
@@ -253,9 +264,14 @@ class Cluster:
             self.nodes[-1].advertised_host = self.links.add(self.nodes[-1])
             for kind in self.keys:
                 self.set_key(self.nodes[-1], kind, is_present=True)
+        self.prepare()
+        for node in self.nodes[-len(regions):] if start else ():
+            self.start(node)
+
+    def prepare(self) -> None:
         self.topology.write_text(json.dumps({
             "cluster": CLUSTER,
-            "regions": {region: {"place": place} for region, place in PLACES.items()},
+            "regions": {region: {"place": PLACES[region]} for region in self.regions},
             "settings": {"cache": "4MiB", "journal.segment": "4MiB", "heartbeat": "250ms"},
             "nodes": {node.name: {"region": node.region, "zone": node.name, "address": f"{node.advertised_host}:{PORT}",
                                   "settings": {"listen": f"{node.host}:{PORT}",
@@ -265,8 +281,8 @@ class Cluster:
         prepared = self.domctl("cluster", "prepare", str(self.topology), str(self.directory))
         if prepared.exit != 0:
             raise RuntimeError(str(prepared))
-        for node in self.nodes[-len(regions):]:
-            self.start(node)
+        # An auditor keeps the CAs of removed regions.
+        (self.home / "all-cas.pem").write_bytes(b"".join(map(Path.read_bytes, sorted(self.home.glob("ca/*.crt")))))
 
     def start(self, node: Node) -> None:
         shim = {"LD_PRELOAD": str(self.programs.clock_shim), "SICK_CLOCK": str(self.clock_flag),
@@ -287,6 +303,14 @@ class Cluster:
             self.links.before_kill(node)
             reap(node.process)
         node.process = None
+
+    def send_signal(self, node: Node, number: signal.Signals) -> None:
+        assert node.process is not None
+        node.process.send_signal(number)
+
+    def cut_off(self, node: Node) -> None:
+        node.is_sick = node.is_silent = True
+        self.send_signal(node, signal.SIGSTOP)
 
     def wipe(self, node: Node) -> None:
         self.kill(node)

@@ -7,6 +7,8 @@ from processes import PLACES
 PREFIXES = ("a/", "b/")
 SUBJECTS = ("cust/1", "cust/2")
 HOMES = ("home-eu", "home-us")
+# What steps_jurisdiction.py adds.
+NEW_JURISDICTION, NEW_REGION, NEW_HOME = "ch", "zrh", "home-ch"
 # The policies that a prefix can be bound to, and where each starts.
 PLAIN_POLICIES = {"plain-1": "eu", "plain-2": "us", "plain-3": "eu"}
 POLICY_PLACES = ("eu", "us", "*")
@@ -59,6 +61,7 @@ class Features:
     six_nodes: bool
     # Whether background checks compare the copies all the time, and so meet every step.
     checks_often: bool = False
+    has_bank: bool = False
 
     @property
     def regions_of_nodes(self) -> list[str]:
@@ -70,13 +73,21 @@ class Features:
 
     def policy(self, place: str) -> dict[str, Any]:
         """The three nodes in the EU all have a copy, so that one is left when two are lost."""
-        return {"store_in": [place], "copies": 1 if place == "us" and not self.six_nodes else 3, "shards": 1,
+        has_one_node = place == NEW_JURISDICTION or (place == "us" and not self.six_nodes)
+        return {"store_in": [place], "copies": 1 if has_one_node else 3, "shards": 1,
                 "read_from": ["*" if self.read_anywhere else place],
                 "write_from": ["*" if self.write_anywhere else place],
                 **({"spread": "region"} if self.six_nodes and place == "*" else {}),
                 # So that the ports of one jurisdiction can be asked for the other's keys.
                 **({"transit": "any"} if self.six_nodes and self.read_anywhere else {}),
                 **({"encrypted": True} if self.encryption == "yes" else {})}
+
+    def home(self, place: str, owner: str) -> dict[str, Any]:
+        return self.policy(place) | {"access_log": True} | ({"owners": [owner]} if self.owners else {})
+
+    def subject_binding(self, homes: list[str]) -> dict[str, Any]:
+        return {"subject": "segment", "among": homes, "default": "home-us",
+                **({"directory": "directory"} if self.own_directory else {})}
 
     def policy_file(self, kept: "Rules | None" = None) -> dict[str, Any]:
         """The first rules, or the file that an operator has kept up to date with a lost cluster's."""
@@ -86,15 +97,14 @@ class Features:
             places = {name: selectors[kept.store_in[name]] for name in places if name in kept.store_in}
             prefixes = {prefix: kept.bindings[prefix] for prefix in PREFIXES if kept.bindings.get(prefix) in places}
         policies = {name: self.policy(place) for name, place in places.items()}
-        for home, place, owner in zip(HOMES, ("eu", "us"), ("fra", "nyc")):
-            policies[home] = self.policy(place) | {"access_log": True} | ({"owners": [owner]} if self.owners else {})
+        homes = (kept or Rules()).homes
+        for home in homes:
+            policies[home] = self.home("us", "nyc") if home == "home-us" else self.home("eu", "fra")
         policies["catch-all"] = self.policy("*") | {"transit": "any"}
-        subjects = {"subject": "segment", "among": HOMES, "default": "home-us"}
         if self.own_directory:
             policies["directory"] = policies["catch-all"] | (
                 {"store_in": ["eu", "us"], "reads": "local"} if self.six_nodes else {"store_in": ["eu"]})
-            subjects["directory"] = "directory"
-        return {"policies": policies, "bindings": prefixes | {"cust/": subjects, "": "catch-all"}}
+        return {"policies": policies, "bindings": prefixes | {"cust/": self.subject_binding(homes), "": "catch-all"}}
 
 
 @dataclass(frozen=True)
@@ -114,6 +124,10 @@ class Rules:
     @property
     def has_subjects(self) -> bool:
         return self.bindings.get("cust/") == ""
+
+    @property
+    def homes(self) -> list[str]:
+        return [*HOMES, *([NEW_HOME] if NEW_HOME in self.store_in else [])]
 
     def policy_of(self, key: str, homes: dict[str, str]) -> str | None:
         prefixes = [prefix for prefix in self.bindings if key.startswith(prefix)]

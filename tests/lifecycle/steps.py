@@ -10,8 +10,10 @@ import steps_disaster as disasters
 import steps_disk as disks
 import steps_holds as holds
 import steps_import as imports
+import steps_jurisdiction as jurisdictions
 import steps_keys as keys
 import steps_lists as lists
+import steps_lost_jurisdiction as lost_jurisdictions
 import steps_network as networks
 import steps_outage as outages
 import steps_outage_restore as outage_restores
@@ -128,7 +130,16 @@ NETWORK_KINDS = {
     "begin_network_fault": Kind(networks.begin_network_fault, 0, {"fault": networks.NETWORK_FAULTS}),
     "end_network_fault": Kind(networks.end_network_fault, 0, {}),
 }
-KINDS |= OUTAGE_KINDS | DISASTER_KINDS | DAMAGE_KINDS | NETWORK_KINDS
+# So are these, with steps of WITH_NEW_JURISDICTION between them.
+JURISDICTION_KINDS = {
+    "add_jurisdiction": Kind(jurisdictions.add_jurisdiction, 0, {"subject": SUBJECTS, "rebalance": YES_NO}),
+    "retire_jurisdiction": Kind(jurisdictions.retire_jurisdiction, 0, {"subjects": ("moved", "erased", "kept")}),
+    "lose_jurisdiction": Kind(lost_jurisdictions.lose_jurisdiction, 0,
+                              {"where": ("eu", "us"), "how": ("destroyed", "cut_off"),
+                               "lacks": ("nothing", "nodes", "targets")}),
+}
+SPECIAL_KINDS = OUTAGE_KINDS | DISASTER_KINDS | DAMAGE_KINDS | NETWORK_KINDS | JURISDICTION_KINDS
+KINDS |= SPECIAL_KINDS
 ERASURES = ("erase_key", "erase_prefix", "erase_subject")
 # The other steps that run between the stages of a recovery, and those that run while a volume is away.
 BETWEEN_STAGES = ("put", *ERASURES)
@@ -136,6 +147,10 @@ WITHOUT_TARGETS = (*BETWEEN_STAGES, "delete", "transaction", "kill", "drain", "s
 # Any other step first ends a network fault.
 IN_NETWORK_FAULT = (*BETWEEN_STAGES, "fill", "import_keys", "delete", "transaction", "move_subject", "rebind",
                     "change_policy", "kill")
+# Any other step first retires the third jurisdiction.
+WITH_NEW_JURISDICTION = (*IN_NETWORK_FAULT, "backup", "audit_access", "check_cluster")
+# The bank works beside the other steps of a recovery. The first of these has no cluster, and the second runs it itself.
+WITHOUT_BANK = ("lose_cluster", "restore_without_nodes")
 # The step that takes a cluster from each state back to serving, if the list of steps does not.
 WAY_BACK = {NODE_DOWN: "start_nodes", EMPTY: "restore", RESTORING: "finish_restore", OUTAGE: "end_outage"}
 # A scan costs a process. What these steps could hide from reads shows in the scan after a later step.

@@ -10,7 +10,7 @@ from invariants import check_reads, check_restored_bindings, record_moment
 from model import ABSENT, Backup, Model, Source, Values
 from needs import ALL_TARGETS, META, available, requires, to_back_up
 from processes import CLUSTER, PLACES, Result, attempts
-from rules import HOMES, ROWS, SUBJECTS, TARGETS, rows_under, subject_of
+from rules import ROWS, SUBJECTS, TARGETS, rows_under, subject_of
 from violation import Invariant
 from world import RunningRestore, State, World
 
@@ -36,7 +36,7 @@ def backup(world: World, policy: str = "all", full: str = "no") -> None:
             add_target(world, "fra", PLACES["fra"])
             result = insist(world.site, "backup", "create", "--wait", *flags)
         model.backups.append(Backup(result.items[0]["id"], len(model.history) - 1, None if policy == "all" else policy,
-                                    frozenset(world.site.consumers)))
+                                    frozenset(world.site.consumers), model.rules))
 
 
 def schedule(world: World, target: str) -> None:
@@ -180,7 +180,7 @@ def dry_run(world: World, arguments: list[str]) -> Result:
 
 def allow_relocation(model: Model, source: Source) -> None:
     for key in ROWS:
-        for policy in HOMES if subject_of(key) and model.policy_of(key) is None else [model.policy_of(key)]:
+        for policy in model.rules.homes if subject_of(key) and model.policy_of(key) is None else [model.policy_of(key)]:
             model.allow(source.values[key], policy)
 
 

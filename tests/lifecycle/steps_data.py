@@ -7,6 +7,7 @@ import feeds
 from absences import check_lost_feeds_in_receipt, check_targets_in_receipt, lacking_targets
 from administration import insist, no_way_out, persist
 from application import Refusal
+from bank import close_accounts
 from expectations import Unavailable
 from invariants import check_reads, read_homes
 from model import Value
@@ -14,7 +15,7 @@ from needs import (ALL_NODES, RECEIPT, available, inherited, leave_unfinished, r
                    to_read, to_write, worth_trying)
 from outage import NOTHING
 from processes import PLACES, Result, attempts
-from rules import HOMES, keys_under, rows_under, subject_of
+from rules import HOMES, Regions, keys_under, rows_under, subject_of
 from violation import Invariant
 from world import State, World
 
@@ -22,8 +23,12 @@ SIZES = {"small": 40, "medium": 40_000, "large": 1_100_000}
 TTL_MS = {"short": 1500, "long": 1000 * 3600 * 1000}
 
 
+def first_of(regions: Regions | None) -> str:
+    return min(regions or {"fra"}, key=list(PLACES).index)
+
+
 def writer_region(world: World, key: str) -> str:
-    return min(world.model.regions_of(key) or {"fra"}, key=list(PLACES).index)
+    return first_of(world.model.regions_of(key))
 
 
 def give_home(world: World, key: str, home: str) -> bool:
@@ -40,7 +45,7 @@ def give_home(world: World, key: str, home: str) -> bool:
         # A running restore may be first, and then the subject has another home.
         needs = to_change_directory(world, home) | inherited(world, [key])
         with requires(world, needs):
-            insist(world.site, "subject", "set", subject, home, "--as-region", "nyc" if home == "home-us" else "fra",
+            insist(world.site, "subject", "set", subject, home, "--as-region", first_of(model.rules.store_in.get(home)),
                    final=[16])
         if not available(world, needs):
             leave_unfinished(world, rows_under(subject + "/"), needs)
@@ -109,7 +114,8 @@ def transaction(world: World, first: str, second: str) -> None:
     counters.sell_stock(world, first)
     model, application = world.model, world.site.application
     values = [Value.new(key, SIZES["small"]) for key in {first, second} if give_home(world, key, "home-eu")]
-    writers = set(PLACES).intersection(*(model.rules.write_from[model.policy_of(value.key) or ""] for value in values))
+    writers = set(world.site.cluster.regions).intersection(
+        *(model.rules.write_from[model.policy_of(value.key) or ""] for value in values))
     if not values or not writers:
         return
     if world.outage:
@@ -138,11 +144,13 @@ def has_complete_receipt(world: World, result: Result) -> bool:
     return complete
 
 
-def move_subject(world: World, subject: str, receipt: str) -> None:
+def move_subject(world: World, subject: str, receipt: str, home: str = "") -> None:
     model, keys = world.model, rows_under(subject + "/")
     if subject not in model.homes:
         return
-    home = "home-us" if model.homes[subject] == "home-eu" else "home-eu"
+    home = home or ("home-us" if model.homes[subject] == "home-eu" else "home-eu")
+    if home == model.homes[subject] or home not in model.rules.homes:
+        return
     model.allow(model.values_of(keys), home)
     command = ("subject", "move", subject, home, "--as-region", writer_region(world, keys[0]))
     needs = to_change_directory(world, home) | to_read(world, keys[0])
@@ -269,6 +277,7 @@ def erase_key(world: World, key: str) -> None:
 
 
 def erase_prefix(world: World, prefix: str) -> None:
+    close_accounts(world, prefix)
     erase(world, keys_under(prefix), "erase_prefix", "key", "erase", "--prefix", prefix)
 
 

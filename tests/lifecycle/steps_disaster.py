@@ -7,12 +7,15 @@ import json
 from pathlib import Path
 from typing import Any
 
-from absences import check_stand_ins, check_status, lacking_targets, read_missing
+from absences import (check_backups_of_unfilled, check_stand_ins, check_status, check_table, lacking_targets,
+                      read_missing)
 from administration import approve_proposals, insist, no_way_out, persist, read_rules
+from audits import check_audits
+from bank import banking, check_accounts, lose_accounts, resume_banking
 from feeds import delete_restored_feeds
 from invariants import check_files, check_restored_bindings, check_whole_value, read_homes, read_key, readable
 from model import ABSENT, Source
-from processes import CLUSTER, PLACES, Result
+from processes import CLUSTER, FIRST_REGIONS, PLACES, Result
 from rules import KEYS, ROWS, subject_of
 from steps_backup import allow_relocation, flags_asked_for, latest_values, resume_service
 from steps_cluster import ensure_backup
@@ -53,7 +56,7 @@ def foreign_target(world: World, name: str) -> Path:
     directory = world.home / f"foreign-{name}"
     if not directory.exists():
         site = world.open_site()
-        site.cluster.add_nodes(list(PLACES))
+        site.cluster.add_nodes(list(FIRST_REGIONS))
         insist(site, "cluster", "up", str(site.cluster.topology), str(site.cluster.directory))
         insist(site, "backup", "target", "add", name, f"file://{directory}", "--place", world.targets[name],
                "--key-file", world.key_file(name))
@@ -101,9 +104,12 @@ def lose_cluster(world: World) -> None:
     if not world.site.recovery and not lacking_targets(world):
         ensure_backup(world)
     survey_volumes(world)
+    if not world.site.recovery and world.site.cluster.running == world.site.cluster.nodes:
+        resume_banking(world)
     recovery = inherit(world)
     site = world.open_site(world.close_site())
     site.recovery = recovery
+    lose_accounts(world, recovery.rules.store_in)
     site.cluster.add_nodes(world.features.regions_of_nodes)
 
 
@@ -210,6 +216,14 @@ def policies_within_reach(world: World, recovery: Recovery) -> list[str]:
             if not lacking & {PLACES[region].split("/")[0] for region in regions}]
 
 
+def check_unreachable_policies(world: World, recovery: Recovery) -> None:
+    """The model takes the cluster's word for what is restored, but not without a target that the policy allows."""
+    reached = {jurisdiction_of(world, name) for name in recovery.attached}
+    for policy in recovery.restored - {world.features.directory}:
+        if not reached & {PLACES[region].split("/")[0] for region in recovery.rules.store_in[policy]}:
+            world.report(Invariant.VERDICT, "a policy counts as restored without its target", policy)
+
+
 def conclude_stage(world: World, recovery: Recovery, result: Result, step: str) -> None:
     site, model = world.site, world.model
     model.rules = read_rules(site)
@@ -234,6 +248,9 @@ def conclude_stage(world: World, recovery: Recovery, result: Result, step: str) 
         after = model.after_restore(key, before, source)
         model.expect(key, after if recovery.policies[key] in done - recovery.restored else before | after, step)
     recovery.restored |= done
+    check_unreachable_policies(world, recovery)
+    if recovery.is_guarded:
+        check_backups_of_unfilled(world)
     for volume in world.volumes.values():
         if not volume.is_mounted and volume.stand_in is None:
             volume.stand_in = volume.files()
@@ -250,6 +267,7 @@ def check_advice_for_stand_ins(world: World, recovery: Recovery, result: Result)
 
 def restore_cluster(world: World, recovery: Recovery) -> None:
     """Exit 0 means that nothing is missing, and a jurisdiction's restore needs no other."""
+    recovery.is_guarded |= not world.model.rules.store_in
     result = follow_advice(world, recovery, "cluster", "restore", *write_file(world, list(world.volumes), {}))
     were_added = {item["name"] for item in result.items if item["kind"] == "target" and item["state"] == "present"}
     has_all_mounted = all(name in were_added for name, volume in world.volumes.items() if volume.is_mounted)
@@ -257,6 +275,9 @@ def restore_cluster(world: World, recovery: Recovery) -> None:
     check_advice_for_stand_ins(world, recovery, result)
     note_attached(world, recovery)
     conclude_stage(world, recovery, result, "cluster restore")
+    if recovery.has_begun and result.items:
+        check_table(world, result, missing=recovery.rules.store_in.keys() - recovery.restored,
+                    present=recovery.restored)
     lacking = lacking_targets(world) + sorted(set(recovery.rules.store_in) - recovery.restored)
     if result.exit == 0 and lacking:
         world.report(Invariant.WHOLE, "cluster restore exits with 0 while parts are missing", f"{lacking}: {result}")
@@ -317,18 +338,22 @@ def restore_without_nodes(world: World, subject: str = "cust/1", key: str = "b/1
     for node in late:
         site.cluster.kill(node)
     mount(world, us="absent")
-    restore_cluster(world, recovery)
-    check_reads_without_region(world, "nyc")
-    erase_subject(world, subject)
-    erase_key(world, key)
-    erase_prefix(world, prefix)
+    with banking(world):
+        restore_cluster(world, recovery)
+        check_reads_without_region(world, "nyc")
+        erase_subject(world, subject)
+        erase_key(world, key)
+        erase_prefix(world, prefix)
+    check_accounts(world)
     check_files(world)
     check_stand_ins(world)
     check_status(world)
+    check_audits(world)
     for node in late:
         site.cluster.start(node)
     mount(world, us=us)
-    restore_cluster(world, recovery)
+    with banking(world):
+        restore_cluster(world, recovery)
 
 
 def back_up_stage(world: World) -> None:
@@ -339,6 +364,11 @@ def back_up_stage(world: World) -> None:
         is_generated = policy == world.features.directory and not world.features.own_directory
         if policy in set(world.model.rules.store_in) - world.site.expectations.unfilled and not is_generated:
             insist(world.site, "backup", "create", "--wait", "--policy", policy)
+    if recovery and recovery.is_guarded and world.site.expectations.unfilled:
+        # A backup of everything may fail, but must leave out what is unfilled.
+        if all(world.volumes[name].is_mounted for name in recovery.attached) and not recovery.stand_ins:
+            world.site.cluster.domctl("backup", "create", "--wait")
+        check_backups_of_unfilled(world)
 
 
 def finish_recovery(world: World, way: str = "cluster_restore") -> None:

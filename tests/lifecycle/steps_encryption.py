@@ -1,6 +1,6 @@
 """What an operator does with encryption keys between two steps: turns encryption on, rotates keys, and locks a home."""
 from administration import insist, persist, settle
-from processes import LOCKABLE_POLICY, attempts
+from processes import LOCKABLE_POLICY, attempts, jurisdiction_of
 from rules import SUBJECTS
 from steps_cluster import start_nodes
 from violation import Invariant, Violation
@@ -39,7 +39,7 @@ def rotate(world: World) -> None:
 
 def wait_until_locked(world: World) -> None:
     cluster = world.site.cluster
-    holders = [node for node in cluster.nodes if node.region != "nyc"]
+    holders = [node for node in cluster.nodes if jurisdiction_of(node.region) == "eu"]
     for _ in attempts():
         result = cluster.domctl("encryption", "status", "--policy", LOCKABLE_POLICY)
         locked = [item for item in result.items

@@ -30,8 +30,7 @@ def set_fault(world: World, node: Node, fault: str, is_on: bool) -> None:
     if fault == "down":
         (cluster.kill if is_on else cluster.start)(node)
     elif fault == "silent":
-        assert node.process is not None
-        node.process.send_signal(signal.SIGSTOP if is_on else signal.SIGCONT)
+        cluster.send_signal(node, signal.SIGSTOP if is_on else signal.SIGCONT)
     elif fault == "full":
         occupy(node, DISK_BYTES - bytes_under(node.directory / "data") if is_on else 0)
     elif fault == "slow":

@@ -11,6 +11,7 @@ class Invariant(Enum):
     CONTAINED = "6: in an outage, only what needs the missing part fails, and it does so quickly and names the region"
     COPIES = "7: the copies of a shard are equal, and damage is reported until it is acknowledged"
     HELD = "8: no operation removes held data"
+    VERDICT = "9: status, doctor, a restore's table and the audits say what is true"
 
 
 class Violation(Exception):

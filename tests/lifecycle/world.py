@@ -5,6 +5,7 @@ from dataclasses import dataclass, field
 from enum import Enum
 from pathlib import Path
 
+from accounts import Account
 from application import Application
 from buckets import Bucket, Finding
 from consumer import Consumer
@@ -15,6 +16,7 @@ from network import FaultyLinks
 from outage import Outage
 from processes import Cluster, Programs
 from rules import TARGETS, Features, Rules
+from tellers import Drivers
 from violation import Invariant, Violation
 from volumes import Volume
 
@@ -50,6 +52,8 @@ class Recovery:
     has_begun: bool = False
     # Whether `cluster restore` has run, which makes the cluster wait for its missing homes.
     awaits_homes: bool = False
+    # Whether it had no policy before that, so that applications may run from then on.
+    is_guarded: bool = False
     # The targets whose own volume it has added, and those for which it has added another directory.
     attached: set[str] = field(default_factory=set)
     stand_ins: set[str] = field(default_factory=set)
@@ -62,6 +66,7 @@ class Site:
     model: Model
     application: Application
     expectations: Expectations
+    drivers: Drivers
     state: State = State.EMPTY
     restore: RunningRestore | None = None
     recovery: Recovery | None = None
@@ -69,6 +74,8 @@ class Site:
     consumers: dict[str, Consumer] = field(default_factory=dict)
     crowd: Crowd | None = None
     network_fault: str | None = None
+    # Those that have lost a quorum with their jurisdiction, until it is restored. Meta counts as a policy.
+    lost_policies: set[str] = field(default_factory=set)
     doubts_before_outage: dict[str, Values] = field(default_factory=dict)
 
 
@@ -88,7 +95,9 @@ class World:
     volumes: dict[str, Volume] = field(default_factory=dict)
     # The key files of the targets whose key has been rotated.
     key_files: dict[str, str] = field(default_factory=dict)
+    accounts: list[Account] = field(default_factory=list)
     clusters_ever: int = 0
+    audits_run: int = 0
     changes_disks: bool = False
     # Those that any step of the run begins.
     network_faults: set[str] = field(default_factory=set)
@@ -145,13 +154,16 @@ class World:
         if self.network_faults:
             cluster.links = FaultyLinks(cluster, self.network_faults)
         application = Application(cluster, expectations, parent.application.password if parent else "none")
-        self.sites.append(Site(cluster, copy.deepcopy(parent.model) if parent else Model(), application, expectations))
+        self.sites.append(Site(cluster, copy.deepcopy(parent.model) if parent else Model(), application, expectations,
+                               Drivers(application)))
         if parent:
+            application.token = parent.application.token
             self.model.start_empty()
         return self.site
 
     def close_site(self) -> Site:
         self.site.application.native.close()
+        self.site.drivers.close()
         self.site.cluster.close()
         return self.sites.pop()
 
