@@ -8,8 +8,8 @@ import random
 from network import DNS_FAULTS
 from outage import FAULTS, JURISDICTIONS, SCOPES
 from rules import NEW_HOME, NEW_JURISDICTION, PREFIXES, SUBJECTS
-from steps import (BETWEEN_STAGES, DAMAGE_KINDS, ERASURES, FEATURES, IN_NETWORK_FAULT, KINDS, OUTAGE, OUTAGE_KINDS,
-                   SERVING, SPECIAL_KINDS, WAY_BACK, WITH_NEW_JURISDICTION, Step)
+from steps import (BETWEEN_STAGES, DAMAGE_KINDS, ERASURES, FEATURES, IN_NETWORK_FAULT, KINDS, LATE_KINDS, OUTAGE,
+                   OUTAGE_KINDS, SERVING, SPECIAL_KINDS, WAY_BACK, WITH_NEW_JURISDICTION, Step)
 from volumes import SIGHTS
 
 ALWAYS_DRAWN = ("put", "backup", "restore", "lose_quorum", *WAY_BACK.values())
@@ -30,6 +30,7 @@ CHANCE_OF_ABSENCE, CHANCE_OF_SECOND_DISASTER = 0.5, 0.4
 # In these seeds' disasters, a region's nodes return only after the first stage.
 LATE_REGION_EVERY = 3
 DAMAGE_STEPS, CHANCE_OF_FREQUENT_CHECKS = (0, 1, 1, 2), 0.4
+CHANCE_OF_LATE_STEP = 0.2
 # Each family of network faults, and the step that makes it matter.
 NETWORK_FAMILIES = {"narrow": "import_keys", "flood": "fill", "dns": "kill", "proxy": "kill"}
 
@@ -188,8 +189,8 @@ class Generator:
         if has_third:
             self.add("retire_jurisdiction")
 
-    def insert(self, other: "Generator") -> None:
-        position = other.chance.choice(self.calm_positions)
+    def insert(self, other: "Generator", is_last: bool = False) -> None:
+        position = self.calm_positions[-1] if is_last else other.chance.choice(self.calm_positions)
         self.steps[position:position] = other.steps
         self.calm_positions = [calm + len(other.steps) * (calm > position) for calm in self.calm_positions]
 
@@ -239,6 +240,10 @@ def generate(seed: int, count: int, outage: list[str] | None, has_disaster: bool
         other = Generator(seed + (2 << 64))
         other.add_jurisdictions()
         generator.insert(other)
+    other = Generator(seed + (3 << 64))
+    if other.chance.random() < CHANCE_OF_LATE_STEP:
+        other.add_step_of(list(LATE_KINDS))
+        generator.insert(other, is_last=True)
     if has_damage:
         generator.insert_damage()
     return generator.steps

@@ -65,8 +65,6 @@ KINDS = {
     "erase_key": Kind(data.erase_key, 3, {"key": KEYS}, ANY_STATE, in_second_cluster=True),
     "erase_prefix": Kind(data.erase_prefix, 3, {"prefix": (*PREFIXES, "a/x/", "cust/1/")}, ANY_STATE, None, True),
     "erase_subject": Kind(data.erase_subject, 4, {"subject": SUBJECTS}, ANY_STATE, in_second_cluster=True),
-    "erase_list": Kind(lists.erase_list, 2, {"form": tuple(lists.FORMS)}),
-    "hold_subject": Kind(holds.hold_subject, 2, {"subject": SUBJECTS, "preserve": YES_NO, "node": NODES}),
     "audit_access": Kind(data.audit_access, 1, {"key": ("cust/1/p", "cust/2/p")}, ALWAYS, needs=ALL_NODES),
     "rebind": Kind(clusters.rebind, 4, {"prefix": PREFIXES, "policy": POLICIES}, (*ALWAYS, NODE_DOWN)),
     "change_policy": Kind(clusters.change_policy, 2, {"policy": POLICIES, "place": POLICY_PLACES}, ALWAYS),
@@ -138,7 +136,12 @@ JURISDICTION_KINDS = {
                               {"where": ("eu", "us"), "how": ("destroyed", "cut_off"),
                                "lacks": ("nothing", "nodes", "targets")}),
 }
-SPECIAL_KINDS = OUTAGE_KINDS | DISASTER_KINDS | DAMAGE_KINDS | NETWORK_KINDS | JURISDICTION_KINDS
+# These come before the ending of some seeds. A new row in KINDS itself would change the steps of every seed.
+LATE_KINDS = {
+    "erase_list": Kind(lists.erase_list, 2, {"form": tuple(lists.FORMS)}),
+    "hold_subject": Kind(holds.hold_subject, 2, {"subject": SUBJECTS, "preserve": YES_NO, "node": NODES}),
+}
+SPECIAL_KINDS = OUTAGE_KINDS | DISASTER_KINDS | DAMAGE_KINDS | NETWORK_KINDS | JURISDICTION_KINDS | LATE_KINDS
 KINDS |= SPECIAL_KINDS
 ERASURES = ("erase_key", "erase_prefix", "erase_subject")
 # The other steps that run between the stages of a recovery, and those that run while a volume is away.

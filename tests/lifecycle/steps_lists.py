@@ -25,7 +25,8 @@ def note_erasure(world: World, subject: str, directory: str, item: dict[str, str
     receipt = json.loads((world.home / directory / item["receipt"]).read_text())
     if not receipt["complete"] or receipt["found"] != (item["result"] == "erased"):
         world.report(Invariant.WHOLE, "the summary of a list contradicts a receipt", f"{item}: {receipt}")
-    check_targets_in_receipt(world, keys, Result(("subject", "erase"), 0, json.dumps({"items": [receipt]}).encode(), ""))
+    output = json.dumps({"items": [receipt]}).encode()
+    check_targets_in_receipt(world, keys, Result(("subject", "erase"), 0, output, ""))
     world.model.erase(keys, True, "erase_list")
     world.model.accept_erasure(keys)
 
@@ -45,7 +46,8 @@ def erase_list(world: World, form: str) -> None:
                                                          for key in rows_under(subject + "/"))]
         text = header + "".join(row.format(name) for name in (*subjects, nobody, subjects[0]))
         (world.home / "list.txt").write_bytes(text.encode(encoding))
-        result = persist(world.site, "subject", "erase-list", "list.txt", directory, "--as-region", region, final=[1, 15])
+        result = persist(world.site, "subject", "erase-list", "list.txt", directory, "--as-region", region,
+                         final=[1, 15])
         items = {item["subject"]: item for item in result.items}
         if list(items) != [*subjects, nobody]:
             raise no_way_out(result)
