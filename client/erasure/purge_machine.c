@@ -54,8 +54,9 @@ static void fail(struct purge *purge, enum status status, const char *message)
 static void end_with_receipt(struct purge *purge, enum status status)
 {
 	assert(status != STATUS_OK || purge->no_wait || receipt_unconfirmed(&purge->receipt) == 0);
-	if (purge->query.level5 && purge->target.kind != ERASE_OLD_HOME)
-		purge->receipt.finding = purge->found ? RECEIPT_FOUND : RECEIPT_NOT_FOUND;
+	/* A node that has not confirmed may have the record. */
+	purge->receipt.found_nothing = purge->query.level5 && purge->target.kind != ERASE_OLD_HOME && !purge->found &&
+				       receipt_unconfirmed(&purge->receipt) == 0;
 	purge->finished = purge->has_receipt = true;
 	purge->status = status;
 }

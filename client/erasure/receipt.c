@@ -12,7 +12,8 @@
 #include "policy/erasure/feeds.h"
 #include "wire/certificate.h"
 
-enum { EVIDENCE_WITH_FINDING = 2 }; /* The version of such evidence. The JSON only gains a field, and keeps its own. */
+/* The evidence's version if nothing was found. Every other receipt keeps the format that all releases verify. */
+enum { EVIDENCE_NOT_FOUND = 2 };
 
 struct bytes receipt_statement(struct bytes signed_part, uint8_t out[ERASE_STATEMENT_MAX])
 {
@@ -30,17 +31,15 @@ struct bytes receipt_statement(struct bytes signed_part, uint8_t out[ERASE_STATE
 /* The certificate is apart, because a writer's receipt does not have it yet. */
 static void signed_part_codec(struct codec codec, struct receipt *receipt, struct bytes *certificate)
 {
-	uint8_t version = receipt->finding != RECEIPT_UNSTATED ? EVIDENCE_WITH_FINDING : RECEIPT_VERSION;
+	uint8_t version = receipt->found_nothing ? EVIDENCE_NOT_FOUND : RECEIPT_VERSION;
 
-	codec_enum(codec, &version, RECEIPT_VERSION, EVIDENCE_WITH_FINDING);
-	CODEC_SET(codec, receipt->finding, RECEIPT_UNSTATED);
+	codec_enum(codec, &version, RECEIPT_VERSION, EVIDENCE_NOT_FOUND);
+	CODEC_SET(codec, receipt->found_nothing, version == EVIDENCE_NOT_FOUND);
 	codec_bytes(codec, &receipt->encoded_request, UINT32_MAX);
 	CODEC_CHECK(codec, erase_request_decode(receipt->encoded_request, &receipt->request) == STATUS_OK);
 	CODEC_RAW(codec, receipt->salt);
 	codec_u64(codec, &receipt->deleted);
 	CODEC_CHECK(codec, receipt->deleted <= INT64_MAX || receipt->deleted == RECEIPT_UNCOUNTED);
-	if (version == EVIDENCE_WITH_FINDING)
-		codec_enum(codec, &receipt->finding, RECEIPT_NOT_FOUND, RECEIPT_FOUND);
 	for (uint32_t i = 0; !codec_failed(codec) && i < receipt->request.node_count; i++)
 		erase_outcome_codec(codec, &receipt->outcomes[i]);
 	codec_bytes(codec, certificate, ERASE_CERTIFICATE_MAX);
@@ -192,15 +191,6 @@ static void write_time(struct json_writer *json, const char *name, uint64_t wall
 	json_write_string(json, name, text);
 }
 
-/* A node that has not confirmed may have the record. */
-static void write_finding(struct json_writer *json, const struct receipt *receipt)
-{
-	if (receipt->finding == RECEIPT_NOT_FOUND && receipt_unconfirmed(receipt) > 0)
-		json_write_null(json, "found");
-	else if (receipt->finding != RECEIPT_UNSTATED)
-		json_write_bool(json, "found", receipt->finding == RECEIPT_FOUND);
-}
-
 static void write_policies(struct json_writer *json, const struct erase_request *request)
 {
 	json_begin_array(json, "policies");
@@ -330,7 +320,8 @@ char *receipt_render(const struct receipt *receipt, struct bytes evidence)
 		json_write_null(&json, "keys_deleted");
 	else
 		json_write_u64(&json, "keys_deleted", receipt->deleted);
-	write_finding(&json, receipt);
+	if (receipt->found_nothing)
+		json_write_bool(&json, "found", false);
 	json_begin_object(&json, "requested_by");
 	json_write_bytes(&json, "place", request->requester_place);
 	json_write_bytes(&json, "name", request->requester_name);

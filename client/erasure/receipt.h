@@ -14,19 +14,12 @@ struct x509_st;
 enum { RECEIPT_VERSION = 1 };
 #define RECEIPT_UNCOUNTED UINT64_MAX /* As `deleted`: the cluster deleted the keys, so the requester has no count. */
 
-/* Whether this erasure, or an earlier one that is still on record, found the name. Append only. */
-enum receipt_finding {
-	RECEIPT_UNSTATED, /* Below feature level 5, and after a move. The evidence then has its first version. */
-	RECEIPT_NOT_FOUND,
-	RECEIPT_FOUND,
-};
-
 struct receipt {
 	struct bytes encoded_request;
 	struct erase_request request;
-	uint8_t salt[ERASE_SALT_SIZE];		      /* Of the name's digest. It is never sent to a node. */
-	uint64_t deleted;			      /* Keys, as counted by the requester. */
-	uint8_t finding;			      /* enum receipt_finding */
+	uint8_t salt[ERASE_SALT_SIZE]; /* Of the name's digest. It is never sent to a node. */
+	uint64_t deleted;	       /* Keys, as counted by the requester. */
+	bool found_nothing; /* Neither this erasure nor one on record found the name. Never set below level 5. */
 	struct erase_outcome outcomes[MAP_NODES_MAX]; /* In the order of request.nodes. */
 	/* Set by receipt_decode(): */
 	struct bytes certificate; /* The requester's, in DER. */

@@ -9,7 +9,7 @@ import { Table, time, Toned } from './parts.js';
  * @typedef {{ place: string, confirmed: boolean, erased_at?: string, reason?: string }} Confirmation
  * @typedef {{ target: string, place: string, exclusion_stored: boolean, count: ?number, held_until: ?string, reason?: string }} Target
  * @typedef {{ name: string, acknowledged: boolean, lost: boolean, name_kept_until: ?string }} Feed
- * @typedef {{ cluster: string, complete: boolean, found?: ?boolean, erased: { kind: string }, requested_by: { name: string },
+ * @typedef {{ cluster: string, complete: boolean, found?: false, erased: { kind: string }, requested_by: { name: string },
  *   policies: { name: string }[], nodes: Confirmation[], backups: Target[], feeds?: Feed[] }} Verified
  */
 /**

@@ -93,16 +93,12 @@ static void await_receipts(struct world *world, const struct eraser *list)
 
 		for (; world->failure[0] == '\0' && !purge->finished && ms < PATIENCE_MS; ms += 100)
 			story_wait_ms(world, 100);
-		const enum receipt_finding expected = !map_feature(world_newest_map(world), FEATURE_ERASE_FOUND)
-							      ? RECEIPT_UNSTATED
-						      : exists(i) ? RECEIPT_FOUND
-								  : RECEIPT_NOT_FOUND;
+		const bool expected = !exists(i) && map_feature(world_newest_map(world), FEATURE_ERASE_FOUND);
 
 		if (!purge->finished || purge->status != STATUS_OK)
 			world_fail(world, "subject %u of a list gets no complete receipt: %s", i, purge->message);
-		else if (purge->receipt.finding != expected)
-			world_fail(world, "the receipt of subject %u has finding %u, not %u", i, purge->receipt.finding,
-				expected);
+		else if (purge->receipt.found_nothing != expected)
+			world_fail(world, "the receipt of subject %u is wrong about whether it existed", i);
 	}
 	if (any_node_has_canary(world))
 		world_fail(world, "a node has a value of a list whose receipts are complete");

@@ -11,12 +11,10 @@ const struct golden_recording golden_recordings[] = {
 /* The library encodes only while it signs, so the test has its own encoder. It knows only unconfirmed outcomes. */
 static void pack_receipt(const struct receipt *receipt, struct packer *out)
 {
-	pack_u8(out, receipt->finding == RECEIPT_UNSTATED ? 1 : 2);
+	pack_u8(out, RECEIPT_VERSION + receipt->found_nothing);
 	pack_bytes(out, receipt->encoded_request);
 	pack_raw(out, receipt->salt, sizeof(receipt->salt));
 	pack_u64(out, receipt->deleted);
-	if (receipt->finding != RECEIPT_UNSTATED)
-		pack_u8(out, receipt->finding);
 	for (uint32_t i = 0; i < receipt->request.node_count; i++) {
 		pack_u8(out, receipt->outcomes[i].confirmed);
 		pack_bytes(out, receipt->outcomes[i].reason);
@@ -46,8 +44,8 @@ static void test_receipt(void **state)
 	erase_request_encode(&receipt.request, &packer);
 	receipt.encoded_request = pack_result(&packer);
 	golden_check("receipt", &receipt_format, &receipt, false);
-	receipt.finding = RECEIPT_FOUND;
-	golden_check("receipt-found", &receipt_format, &receipt, false);
+	receipt.found_nothing = true;
+	golden_check("receipt-not-found", &receipt_format, &receipt, false);
 }
 
 int main(void)
