@@ -3,9 +3,12 @@
  * and stores in the targets. The receipts in DIR are the only state, so a repeated command resumes. */
 #include <errno.h>
 #include <stdlib.h>
+#include <time.h>
 #include <unistd.h>
 
+#include "base/clock.h"
 #include "base/durable.h"
+#include "base/time_units.h"
 #include "client/erasure/receipt_verify.h"
 #include "client/subject/subject.h"
 #include "client/view/json.h"
@@ -22,6 +25,7 @@
 enum {
 	WAVE_MAX = 250,	  /* Subjects. */
 	CALLS_MAX = 3000, /* Of a wave, with each receipt's polls; below the client's in_flight_max. */
+	REST_MAX_MS = 1500,
 };
 
 static const char failure[] = "nothing was erased";
@@ -214,6 +218,15 @@ static int run_step(struct list_eraser *eraser, const struct step *step, const u
 	return code;
 }
 
+/* A wave can keep a small cluster busy, so its other clients get as much time again. A longer wave has mostly waited.
+ */
+static void rest(uint64_t wave_ns)
+{
+	const uint64_t ns = wave_ns < REST_MAX_MS * MS_NS ? wave_ns : REST_MAX_MS * MS_NS;
+
+	(void)nanosleep(&(struct timespec){ (time_t)(ns / SECOND_NS), (long)(ns % SECOND_NS) }, NULL);
+}
+
 /* Takes each wave of pending subjects through the steps, which end with a zeroed one. */
 static int run_waves(struct list_eraser *eraser, const char *unit, const struct step steps[])
 {
@@ -224,6 +237,7 @@ static int run_waves(struct list_eraser *eraser, const char *unit, const struct 
 	progress_start(&run->progress, run->invocation, unit);
 	for (uint32_t next = 0; code == EXIT_OK && next < run->list.count;) {
 		uint32_t wave[WAVE_MAX], count = 0;
+		const uint64_t began_ns = clock_boot_ns();
 
 		for (; next < run->list.count && count < eraser->wave_size; next++)
 			if (run->entries[next].result == LIST_PENDING)
@@ -231,6 +245,8 @@ static int run_waves(struct list_eraser *eraser, const char *unit, const struct 
 		for (const struct step *step = steps; code == EXIT_OK && step->start != NULL; step++)
 			code = run_step(eraser, step, wave, count);
 		progress_show(&run->progress, next);
+		if (code == EXIT_OK && next < run->list.count)
+			rest(clock_boot_ns() - began_ns);
 	}
 	return code;
 }
