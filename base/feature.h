@@ -93,6 +93,9 @@ enum feature {
 	FEATURE_FLOW_CONTROL = 5,	/* two nodes that both support it exchange fragments and marks, at any level */
 	FEATURE_FINALIZATION_STEPS = 5, /* the map tracks the steps that convert what earlier levels left behind */
 	FEATURE_UNFILLED = 5,		/* a policy does not serve until `cluster restore` has filled it */
+	FEATURE_MERGED_EXCLUSIONS = 5,	/* nodes merge a target's small batches of exclusions */
+	FEATURE_INHERITED_REMOVALS = 5, /* receipts name the targets that a predecessor had removed */
+	FEATURE_BACKUP_DEADLINE = 5,	/* a target can have a deadline for erased bytes */
 	FEATURE_ERASE_RIGHT = 5,	/* the access table can require a right to erase */
 	FEATURE_ERASE_FOUND = 5,	/* a receipt says whether the name was found */
 	FEATURE_HOLDS = 5,		/* subjects have legal holds */

@@ -72,6 +72,7 @@ help:
 	  'make bench-narrow       bulk work and small requests on narrow links, compared with etcd 3.5; RATES=50 LOADS=import; root' \
 	  'make bench-scale        moves, repair and storage at real data sizes; PARTS=moves KEYS=200000' \
 	  'make bench-backup       backups, restores and requests on S3 with weeks of history; DAYS=30 RATE=40 SHARDS=64' \
+	  'make bench-exclusions   a restore, a receipt and a prune after 100 erasures and after ERASURES=30000' \
 	  'make bench-deps         install the benchmark dependencies' \
 	  'make wanlab          build only the WAN emulator (bench/wan; running it needs root)' \
 	  '' \

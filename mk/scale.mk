@@ -13,6 +13,12 @@ cluster: $(OUT)/bin/age-target # The benchmark is too slow for the tests, but th
 $(OUT)/bin/age-target: $(call objects,bench/backup/age.c) $(call archives,$(USES_storage))
 	$(link) $^ $(call libs,$(USES_storage))
 
+.PHONY: bench-exclusions
+bench-exclusions: all driver-python
+	$(Q)python3 -m zipfile -e $(DRIVERS_OUT)/domicile-*.whl $(OUT)/bench-python
+	$(Q)PATH="$(abspath $(OUT))/bin:$$PATH" PYTHONPATH=bench/scale:tests/lib:$(OUT)/bench-python domctl demo -q lan3 \
+	  --no-measure --policies bench/erasure.yaml -- bench/backup/exclusions.py $(call scale_flag,ERASURES,erasures)
+
 .PHONY: bench-backup
 bench-backup: $(addprefix $(OUT)/bin/,domiciled domctl dombench age-target) $(BUILD)/sick.so
 	$(Q)PATH="$(abspath $(OUT))/bin:$$PATH" PYTHONPATH=bench/scale:tests/lib bench/backup/run.py \

@@ -3,7 +3,8 @@
 
 #include "base/array.h"
 #include "policy/map/history.h"
-#include "storage/backup/exclusion.h"
+#include "storage/backup/exclusion_index.h"
+#include "storage/backup/exclusion_reader.h"
 #include "storage/backup/rules.h"
 
 struct survey {
@@ -75,32 +76,27 @@ static enum status add_backups(struct survey *survey)
 	return status;
 }
 
-static enum status add_batch(struct survey *survey, struct exclusion_object object)
+static enum status add_batch(
+	void *survey, struct exclusion_object object, enum status status, struct exclusion_batch *batch)
 {
-	struct exclusion_batch batch;
-	const enum status status = exclusion_batch_get(survey->store, survey->catalog, object, &batch, survey->error);
-
-	if (status != STATUS_OK)
-		return is_damage(status) ? STATUS_OK : status;
-	free(batch.items);
-	if (!batch.names_cluster)
+	if (status != STATUS_OK || !batch->names_cluster)
 		return STATUS_OK;
-	struct history_cluster seen = { .lineage = batch.lineage, .last_exclusion = object.version };
+	struct history_cluster seen = { .lineage = batch->lineage, .last_exclusion = object.version };
 
-	memcpy(seen.id, batch.cluster, sizeof(seen.id));
-	memcpy(seen.name, batch.cluster_name, sizeof(seen.name));
+	memcpy(seen.id, batch->cluster, sizeof(seen.id));
+	memcpy(seen.name, batch->cluster_name, sizeof(seen.name));
 	return add(survey, &seen);
 }
 
 static enum status add_exclusions(struct survey *survey)
 {
-	struct exclusion_object *objects = NULL;
-	size_t count = 0;
-	enum status status = exclusion_objects_list(survey->store, &objects, &count, survey->error);
+	struct exclusion_index batches = { 0 };
+	enum status status = exclusion_index_list(survey->store, survey->catalog, &batches, survey->error);
 
-	for (size_t i = 0; status == STATUS_OK && i < count; i++)
-		status = add_batch(survey, objects[i]);
-	free(objects);
+	if (status == STATUS_OK)
+		status = exclusion_batches_read(survey->store, survey->catalog, batches.objects, batches.count,
+			add_batch, survey, survey->error);
+	free(batches.objects);
 	return status;
 }
 

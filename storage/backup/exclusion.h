@@ -32,6 +32,9 @@ struct exclusion {
 	struct exclusion_origin origin;
 };
 
+/* Sorts by version, and drops repeated items. Returns how many are left. */
+size_t exclusions_sort_distinct(struct exclusion *items, size_t count);
+
 struct exclusion_batch {
 	uint8_t hash_secret[HASH_SECRET_SIZE];
 	struct exclusion *items; /* By rising version. */
@@ -58,16 +61,48 @@ struct exclusion_object {
 int exclusion_object_compare(const void *a, const void *b);
 struct backup_name exclusion_object_name(struct exclusion_object object, unsigned copy);
 
+/* The nonce of a merged batch (exclusion_merge.h) tells how many items it has. One in a million other batches looks
+ * merged too, and is then only not merged. */
+struct exclusion_object exclusion_object_merged(const struct exclusion_batch *batch, const struct backup_salt *salt);
+uint32_t exclusion_object_merged_count(struct exclusion_object object); /* 0 if it is not merged. */
+static inline bool exclusion_object_is_merged(struct exclusion_object object)
+{
+	return exclusion_object_merged_count(object) != 0;
+}
+/* Whether it may be the successor of a batch with this version. */
+static inline bool exclusion_object_may_replace(struct exclusion_object object, uint64_t version)
+{
+	return exclusion_object_is_merged(object) && object.version >= version;
+}
+/* The object that lists the batches which a merged one replaces. */
+struct backup_name exclusion_sources_name(struct exclusion_object merged);
+/* False unless the name is that of a batch, of its copy or of its sources. */
+bool exclusion_name_parse(const char *name, struct exclusion_object *object) MUST;
+
 /* The rest blocks. This call sorts the items, and uses one salt for each copy. */
 enum status exclusion_batch_put(struct backup_store *store, const struct backup_key *catalog,
 	const struct backup_salt salts[EXCLUSION_COPIES], struct exclusion_batch *batch,
 	struct backup_error *error) MUST;
-/* Reads the first copy that is intact. NOT_FOUND only if no copy exists. */
+/* The same for sorted items, under a given name. */
+enum status exclusion_batch_put_as(struct backup_store *store, const struct backup_key *catalog,
+	const struct backup_salt salts[EXCLUSION_COPIES], struct exclusion_object object,
+	const struct exclusion_batch *batch, struct backup_error *error) MUST;
+enum status exclusion_copy_get(struct backup_store *store, const struct backup_key *catalog,
+	struct exclusion_object object, unsigned copy, struct exclusion_batch *batch, struct backup_error *error) MUST;
+/* Continues exclusion_batch_get() after the first copy has failed with `first` and `error`. */
+enum status exclusion_batch_fall_back(struct backup_store *store, const struct backup_key *catalog,
+	struct exclusion_object object, enum status first, struct exclusion_batch *batch,
+	struct backup_error *error) MUST;
+/* Reads the first copy that is intact. NOT_FOUND only if no copy exists, which is also so once the batch is merged:
+ * see exclusion_reader.h. */
 enum status exclusion_batch_get(struct backup_store *store, const struct backup_key *catalog,
 	struct exclusion_object object, struct exclusion_batch *batch, struct backup_error *error) MUST;
 /* The batches that have at least one copy, sorted. On success the caller frees *objects. */
 enum status exclusion_objects_list(
 	struct backup_store *store, struct exclusion_object **objects, size_t *count, struct backup_error *error) MUST;
+/* Removes both copies of each, and then the sources of those that are merged. */
+enum status exclusion_batches_remove(struct backup_store *store, const struct exclusion_object *objects, size_t count,
+	struct backup_error *error) MUST;
 /* The Unix time of the oldest erasure that a backup in the listing may undo, with a day's margin (E6). 0 if that is
  * unknown, because a manifest is damaged or is not of `cluster` (E12). `cluster` may be NULL to leave out that check.
  */

@@ -7,7 +7,8 @@
 
 #include "base/array.h"
 #include "policy/restore/roster.h"
-#include "storage/backup/exclusion.h"
+#include "storage/backup/exclusion_index.h"
+#include "storage/backup/exclusion_reader.h"
 #include "storage/backup/scratch.h"
 
 /* Besides the kinds of exclusions, the scratch store has a subject's latest move up to the replay's version, its latest
@@ -25,8 +26,7 @@ struct backup_exclusions {
 	const struct backup_replay_options *replay;
 	const struct cluster_map *destination; /* May be NULL. */
 	struct backup_scratch *scratch;
-	struct exclusion_object *loaded; /* Sorted. */
-	size_t loaded_count;
+	struct exclusion_index loaded;
 	struct shape *shapes; /* Distinct. */
 	size_t shape_count;
 };
@@ -132,42 +132,38 @@ enum status backup_exclusions_add(
 	return status == STATUS_OK ? status : scratch_failed(status, error);
 }
 
-static enum status load_object(
-	struct backup_exclusions *set, struct exclusion_object object, struct backup_error *error)
-{
-	const struct backup_replay_options *replay = set->replay;
-	struct exclusion_batch batch;
-	enum status status = exclusion_batch_get(replay->store, replay->catalog, object, &batch, error);
+struct loading {
+	struct backup_exclusions *set;
+	struct backup_error *error;
+};
 
-	if (status == STATUS_NOT_FOUND && object.version <= replay->policy->base_cut) /* It has just been pruned. */
+static enum status load_batch(
+	void *arg, struct exclusion_object object, enum status status, struct exclusion_batch *batch)
+{
+	const struct loading *loading = arg;
+	const struct backup_replay_options *replay = loading->set->replay;
+
+	if (status == STATUS_OK)
+		return backup_exclusions_add(loading->set, batch->items, batch->count, loading->error);
+	if (status == STATUS_NOT_FOUND && object.version <= replay->policy->base_cut) /* It has been pruned. */
 		return STATUS_OK;
-	if (status != STATUS_OK)
-		return status == STATUS_CORRUPT && replay->skips_damaged_exclusions ? STATUS_OK : status;
-	for (uint32_t i = 0; i < batch.count; i++)
-		batch.items[i].origin = exclusion_batch_origin(&batch);
-	status = backup_exclusions_add(set, batch.items, batch.count, error);
-	free(batch.items);
-	return status;
+	return replay->skips_damaged_exclusions ? STATUS_OK : STATUS_CORRUPT;
 }
 
 enum status backup_exclusions_refresh(struct backup_exclusions *set, struct backup_error *error)
 {
-	struct exclusion_object *objects = NULL;
-	size_t count = 0;
-	enum status status = exclusion_objects_list(set->replay->store, &objects, &count, error);
+	const struct backup_replay_options *replay = set->replay;
+	struct exclusion_index added = { 0 };
+	enum status status = exclusion_index_list(replay->store, replay->catalog, &added, error);
 
-	for (size_t i = 0; status == STATUS_OK && i < count; i++)
-		if (set->loaded_count == 0 || bsearch(&objects[i], set->loaded, set->loaded_count, sizeof(*objects),
-						      exclusion_object_compare) == NULL)
-			status = load_object(set, objects[i], error);
-	if (status != STATUS_OK) {
-		free(objects);
-		return status;
-	}
-	free(set->loaded);
-	set->loaded = objects;
-	set->loaded_count = count;
-	return STATUS_OK;
+	exclusion_index_subtract(&added, &set->loaded);
+	if (status == STATUS_OK)
+		status = exclusion_batches_read(replay->store, replay->catalog, added.objects, added.count, load_batch,
+			&(struct loading){ set, error }, error);
+	if (status == STATUS_OK && !exclusion_index_add(&set->loaded, &added))
+		status = backup_no_memory(error);
+	free(added.objects);
+	return status;
 }
 
 enum status backup_exclusions_open(const struct backup_replay_options *replay, const char *scratch,
@@ -199,7 +195,7 @@ void backup_exclusions_close(struct backup_exclusions *set)
 		return;
 	backup_scratch_free(set->scratch);
 	free(set->shapes);
-	free(set->loaded);
+	free(set->loaded.objects);
 	free(set);
 }
 

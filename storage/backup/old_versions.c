@@ -4,12 +4,13 @@
 #include <stdio.h>
 
 #include "storage/backup/archive.h"
+#include "storage/backup/exclusion_index.h"
 #include "storage/backup/garbage.h"
 #include "storage/backup/identity.h"
 
 #define HEX_DIGITS "0123456789abcdef"
 
-enum { NUMBER_DIGITS = 16, CLUSTER_DIGITS = 2 * BACKUP_CLUSTER_SIZE };
+enum { CLUSTER_DIGITS = 2 * BACKUP_CLUSTER_SIZE };
 
 static struct backup_store *innermost(struct backup_store *store)
 {
@@ -90,8 +91,7 @@ static const char *skip_number(const char *name, const char *start, size_t digit
 
 static bool is_exclusion_batch(const char *name)
 {
-	return skip_number(name, "exclusions/", NUMBER_DIGITS, "-") ||
-	       skip_number(name, "exclusions-copy/", NUMBER_DIGITS, "-");
+	return exclusion_name_parse(name, &(struct exclusion_object){ 0 });
 }
 
 /* The prefix may also have other people's objects, or another target. */
@@ -157,6 +157,7 @@ struct sweep {
 	struct backup_lock_sample refused;
 	struct backup_stream_id stream; /* The one whose current bundles are in `bundles`. */
 	struct backup_bundle_set bundles;
+	struct exclusion_index replaced; /* The batches of exclusions that have a successor. */
 };
 
 static enum status push(struct pending *pending, const struct backup_version *version, struct backup_error *error)
@@ -277,7 +278,8 @@ static enum status visit(void *arg, const struct backup_version *version, struct
 	/* The next write would make this ID that of the latest version, and replaces this one anyway. */
 	if (sweep->result->bucket.suspended && !sweep->is_hidden && strcmp(version->id, "null") == 0)
 		return STATUS_OK;
-	bool merged = false;
+	struct exclusion_object batch;
+	bool merged = exclusion_name_parse(name, &batch) && exclusion_index_has(&sweep->replaced, batch);
 
 	if (parsed.kind == BACKUP_OBJECT_BUNDLE && (status = check_merged(sweep, &parsed, &merged, error)) != STATUS_OK)
 		return status;
@@ -312,6 +314,17 @@ static enum status find_obstacle(struct sweep *sweep, uint64_t now_us, struct ba
 	return STATUS_OK;
 }
 
+static enum status find_replaced(struct sweep *sweep, const struct backup_key *catalog, struct backup_error *error)
+{
+	struct exclusion_index listed = { 0 };
+	enum status status = exclusion_objects_list(sweep->store, &listed.objects, &listed.count, error);
+
+	if (status == STATUS_OK)
+		status = exclusion_sources_collect(sweep->store, catalog, &listed, 0, &sweep->replaced, error);
+	free(listed.objects);
+	return status;
+}
+
 static enum status sweep_all(struct sweep *sweep, const struct backup_key *catalog, struct backup_error *error)
 {
 	static const char *const prefixes[] = { BACKUP_DATA_PREFIX, "exclusion", BACKUP_IDENTITY_NAME, "logs/",
@@ -325,6 +338,8 @@ static enum status sweep_all(struct sweep *sweep, const struct backup_key *catal
 		return backup_fail(error, STATUS_CONFLICT,
 			"the identity object was deleted, so the old versions may be all that is left of the backups; "
 			"remove the delete markers, or run `domctl backup target remove` and add the target again");
+	if (status == STATUS_OK)
+		status = find_replaced(sweep, catalog, error);
 	for (size_t i = 0; i < sizeof(prefixes) / sizeof(prefixes[0]) && status == STATUS_OK; i++)
 		status = backup_versions_list(sweep->store, prefixes[i], visit, sweep, error);
 	return status == STATUS_OK ? flush_all(sweep, error) : status;
@@ -359,6 +374,7 @@ enum status backup_old_versions_prune(struct backup_store *store, const struct b
 	drop(&sweep->markers, 0, sweep->markers.count);
 	backup_listing_clear(&sweep->listing);
 	backup_bundle_set_clear(&sweep->bundles);
+	free(sweep->replaced.objects);
 	free(sweep);
 	return status;
 }

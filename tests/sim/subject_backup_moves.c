@@ -46,8 +46,9 @@ static void find_moves(void *arg, const struct stored_backup *backup)
 			world_fail(backup->world, "%s", error.text);
 			break;
 		}
-		if (batch.items[0].kind == EXCLUSION_MOVE)
-			moves->at[moves->count++].exclusion = batch.items[0];
+		for (uint32_t j = batch.count; j-- > 0 && moves->count < MOVES_MAX;)
+			if (batch.items[j].kind == EXCLUSION_MOVE)
+				moves->at[moves->count++].exclusion = batch.items[j];
 		free(batch.items);
 	}
 	free(objects);

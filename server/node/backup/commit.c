@@ -8,6 +8,7 @@
 #include "base/time_units.h"
 #include "server/node/backup/access.h"
 #include "server/node/backup/control.h"
+#include "server/node/backup/exclusions.h"
 #include "server/node/core.h"
 #include "server/node/verbs.h"
 #include "storage/backup/rules.h"
@@ -194,6 +195,8 @@ static void tell_outcome(struct node *node, struct backup_commit_slot *slot, con
 	pack_u64(&packer, slot->job->bytes);
 	pack_text(&packer, cause);
 	slot->asker = 0;
+	if (slot->job->status == STATUS_OK)
+		exclusion_target_maintain(node, target->id);
 	backup_control_send(node, asker, "backup.committed", pack_result(&packer));
 }
 

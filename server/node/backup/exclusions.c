@@ -1,17 +1,19 @@
-/* See exclusions.h. Each target has one job at a time, which stores the queue, loads the listing and updates
- * the index, as needed. */
+/* See exclusions.h. Each target has one job at a time, which stores the queue, loads the listing, updates
+ * the index and merges batches, as needed. */
 #include "server/node/backup/exclusions.h"
 
 #include "base/array.h"
 #include "base/log.h"
 #include "base/time_units.h"
 #include "policy/map/inventory.h"
+#include "policy/map/restore_table.h"
 #include "server/node/backup/access.h"
 #include "server/node/backup/records.h"
 #include "server/node/core.h"
 #include "server/node/reply.h"
 #include "server/node/verbs.h"
 #include "storage/backup/exclusion_index.h"
+#include "storage/backup/exclusion_merge.h"
 
 enum {
 	QUEUE_MAX = 1 << 16,
@@ -19,6 +21,7 @@ enum {
 	RETRY_MS = 2000,
 	INDEX_PAUSE_MS = 1000,
 	INDEX_PAUSES = 20,
+	MERGE_RETRY_S = 10,
 	LEFTOVER_PAUSES = 100,
 	PRUNE_PERIOD_S = 3600
 };
@@ -31,16 +34,17 @@ struct exclusion_job {
 	struct backup_salt salts[EXCLUSION_COPIES];
 	struct exclusion_batch batch; /* Its count may be 0. */
 	bool drains;		      /* The batch is all that was queued. */
-	bool lists, lists_leftovers, lists_targets, indexes;
+	bool lists, lists_leftovers, lists_targets, indexes, merges;
+	bool merged;		  /* It has replaced some batches, and more may remain. */
 	uint64_t last_result;	  /* The ID of the latest backup that had ended when it began. */
 	uint64_t known_manifests; /* The digest in the target's leftovers. */
 	struct backup_leftovers leftovers;
-	struct backup_salt index_salt;
+	struct backup_salt index_salt, merge_salt;
 	uint64_t version; /* Of the time at which it began. */
 	struct backup_listing listing;
 	struct listed_targets targets;
-	enum status stored, listed, indexed;
-	struct backup_error error;
+	enum status stored, listed, indexed, merge_status;
+	struct backup_error error, merge_error;
 };
 
 static void clear_target(struct exclusion_target *target)
@@ -147,6 +151,35 @@ static void work(void *arg)
 	if (job->indexes && job->stored == STATUS_OK)
 		job->indexed = exclusion_index_update(
 			store, catalog, &job->index_salt, job->version, &(struct backup_error){ 0 });
+	if (job->merges && (job->indexed == STATUS_OK || job->indexed == STATUS_BUSY))
+		job->merge_status = exclusions_merge(
+			store, catalog, &job->merge_salt, job->version, &job->merged, &job->merge_error);
+}
+
+/* A finalization step reads each batch from one listing, and would read a merged one again for each of its sources. */
+static bool may_merge(const struct cluster_map *map)
+{
+	return map_feature(map, FEATURE_MERGED_EXCLUSIONS) && map->finalization.step == FINALIZATION_DONE &&
+	       !map->restores->is_drill;
+}
+
+void exclusion_target_maintain(struct node *node, uint64_t id)
+{
+	if (!may_merge(node_map_in_force(node)))
+		return;
+	exclusion_target_of(node, id)->unindexed = true;
+	node_wake(node, SERVICE_ID(backup_exclusions), 0);
+}
+
+/* A target may refuse every deletion, so merging pauses after a failure. */
+static void note_merge(const struct exclusion_job *job, struct exclusion_target *target)
+{
+	if (job->merge_status == STATUS_OK || job->merge_status == STATUS_BUSY)
+		return;
+	log_warn("cannot merge the exclusions in a backup target", LOG_H("target", target->id),
+		LOG_S("cause", job->merge_error.text));
+	target->merge_ns = node_now_ns(job->node) +
+			   (job->merge_status == STATUS_DENIED ? PRUNE_PERIOD_S : MERGE_RETRY_S) * SECOND_NS;
 }
 
 /* An update lists every batch, so it gets a small fraction of the time. */
@@ -155,7 +188,7 @@ static void note_index(const struct exclusion_job *job, struct exclusion_target 
 	const uint64_t now_ns = node_now_ns(job->node);
 
 	if (job->indexes) {
-		target->unindexed = job->indexed != STATUS_OK;
+		target->unindexed = job->indexed != STATUS_OK || job->merged;
 		target->index_ns = now_ns + INDEX_PAUSE_MS * MS_NS + INDEX_PAUSES * (now_ns - job->began_ns);
 	} else if (job->stored == STATUS_OK && job->batch.count > 0) {
 		target->unindexed = true;
@@ -181,6 +214,7 @@ static void take_result(struct exclusion_job *job, struct exclusion_target *targ
 {
 	target->job = NULL;
 	note_index(job, target);
+	note_merge(job, target);
 	if (job->stored != STATUS_OK || (job->lists && job->listed != STATUS_OK))
 		target->error = job->error;
 	if (job->stored != STATUS_OK) {
@@ -262,6 +296,9 @@ static struct exclusion_job *new_job(struct node *node, struct exclusion_target 
 		.listed = STATUS_CANCELLED };
 	const struct backup_state *state = &node_map_in_force(node)->backup;
 
+	job->merges = job->indexes && may_merge(node_map_in_force(node)) && node_now_ns(node) >= target->merge_ns;
+	if (job->merges)
+		job->merge_salt = backup_access_salt(node);
 	job->last_result = state->result_count > 0 ? state->results[state->result_count - 1].id : 0;
 	job->lists_targets = job->lists && exclusion_awaits_inventory(node_map_in_force(node));
 	job->lists_leftovers = job->lists && (node_now_ns(node) >= target->leftovers_until_ns ||

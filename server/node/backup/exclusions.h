@@ -41,6 +41,7 @@ struct exclusion_target {
 	uint64_t retry_ns;
 	bool unindexed;	     /* The index may lack a batch that this node stored. */
 	uint64_t index_ns;   /* The earliest time of its next update. */
+	uint64_t merge_ns;   /* The earliest time of the next merge, after one has failed. */
 	uint64_t dropped;    /* Counts the failures that emptied the queue of the outboxes' exclusions. */
 	uint64_t revision;   /* The target's, in the map. */
 	uint64_t known_ns;   /* Since when it has that revision here. It may lack the exclusions of earlier polls. */
@@ -69,6 +70,8 @@ struct backup_exclusions_state {
 /* exclusions.c */
 /* The state of a target that is in the map. */
 struct exclusion_target *exclusion_target_of(struct node *node, uint64_t id);
+/* Merges the target's batches soon, even if this node stores none. It may have those of an earlier release. */
+void exclusion_target_maintain(struct node *node, uint64_t id);
 /* False if the queue is full. */
 bool exclusion_enqueue(struct node *node, struct exclusion_target *target, const struct exclusion *item) MUST;
 /* Asks for a round that begins after `since_ns`, unless there was one. */

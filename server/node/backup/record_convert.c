@@ -14,6 +14,7 @@
 #include "server/node/backup/access.h"
 #include "server/node/backup/records.h"
 #include "server/node/core.h"
+#include "storage/backup/exclusion_reader.h"
 
 enum { OBJECTS_PER_READ = 64, RETRY_MS = 2000 };
 /* The nodes that are nearest to a target read it. Each starts this much later than the one before. */
@@ -279,52 +280,30 @@ bool record_convert_node(struct node *node, uint64_t id)
 /* --- a target's exclusions ---------------------------------------------------------------------------------- */
 
 /* A batch that is gone has just been pruned. One that is damaged must not hide the others. */
-static enum status read_batch(struct target_read *read, struct exclusion_object object)
+static enum status add_batch(
+	void *arg, struct exclusion_object object, enum status status, struct exclusion_batch *batch)
 {
-	struct exclusion_batch batch;
-	enum status status =
-		exclusion_batch_get(read->access->store, &read->access->catalog, object, &batch, &read->error);
+	struct target_read *read = arg;
 
+	(void)object;
 	read->damaged_count += status == STATUS_CORRUPT;
-	if (status != STATUS_OK)
-		return status == STATUS_NOT_FOUND || status == STATUS_CORRUPT ? STATUS_OK : status;
-	for (uint32_t i = 0; status == STATUS_OK && i < batch.count; i++) {
-		batch.items[i].origin = exclusion_batch_origin(&batch);
-		if (!ARRAY_APPEND(read->items, read->count, batch.items[i]))
-			status = backup_no_memory(&read->error);
-	}
-	free(batch.items);
-	return status;
-}
-
-static int compare_items(const void *a, const void *b)
-{
-	const struct exclusion *first = a, *second = b;
-
-	if (first->version != second->version)
-		return ARRAY_ORDER(first->version, second->version);
-	if (first->hash.low != second->hash.low)
-		return ARRAY_ORDER(first->hash.low, second->hash.low);
-	return strcmp(first->policy, second->policy);
+	for (uint32_t i = 0; status == STATUS_OK && i < batch->count; i++)
+		if (!ARRAY_APPEND(read->items, read->count, batch->items[i]))
+			return backup_no_memory(&read->error);
+	return STATUS_OK;
 }
 
 static void read_target(void *arg)
 {
 	struct target_read *read = arg;
+	const struct backup_access *access = read->access;
 
 	if (read->wanted_count == 0)
-		read->status =
-			exclusion_objects_list(read->access->store, &read->objects, &read->object_count, &read->error);
+		read->status = exclusion_objects_list(access->store, &read->objects, &read->object_count, &read->error);
 	while (read->status == STATUS_OK && read->read_count < read->wanted_count && read->count < EXCLUSION_BATCH_MAX)
-		read->status = read_batch(read, read->wanted[read->read_count++]);
-	ARRAY_SORT(read->items, read->count, compare_items);
-}
-
-static bool is_duplicate(const struct exclusion *a, const struct exclusion *b)
-{
-	return compare_items(a, b) == 0 && a->kind == b->kind && a->subject_by == b->subject_by &&
-	       a->prefix_size == b->prefix_size && hash128_equal(a->hash, b->hash) &&
-	       exclusion_origin_equal(&a->origin, &b->origin);
+		read->status = exclusion_batches_read(access->store, &access->catalog,
+			&read->wanted[read->read_count++], 1, add_batch, read, &read->error);
+	read->count = exclusions_sort_distinct(read->items, read->count);
 }
 
 /* H1: the erasures of a drill or a successor are not this cluster's to pass on. */
@@ -340,8 +319,7 @@ static void take_items(struct target_read *read, struct conversion *conversion)
 
 	assert(conversion->converted == conversion->count); /* E17 */
 	for (const struct exclusion *item = read->items; item != NULL && item < read->items + read->count; item++)
-		if (item->version != 0 && is_own_history(node_map_in_force(read->node), &item->origin) &&
-			(kept == 0 || !is_duplicate(&read->items[kept - 1], item)))
+		if (item->version != 0 && is_own_history(node_map_in_force(read->node), &item->origin))
 			read->items[kept++] = *item;
 	free(conversion->items);
 	conversion->items = read->items;

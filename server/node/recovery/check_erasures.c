@@ -8,7 +8,8 @@
 #include "base/time_units.h"
 #include "server/node/backup/access.h"
 #include "server/node/recovery/check_session.h"
-#include "storage/backup/exclusion.h"
+#include "storage/backup/exclusion_index.h"
+#include "storage/backup/exclusion_reader.h"
 
 enum { TARGET_WAIT_MS = 10000 };
 /* A batch is named after its highest version. A target that was down gets late exclusions with the earlier ones. */
@@ -90,26 +91,25 @@ static bool is_lost(const struct erasure_filter *filter, const struct exclusion 
 	       (item->policy[0] == '\0' || strcmp(item->policy, filter->policy) == 0);
 }
 
-static enum status read_batch(struct target_read *read, struct exclusion_object object)
+static enum status add_batch(
+	void *arg, struct exclusion_object object, enum status status, struct exclusion_batch *batch)
 {
-	struct exclusion_batch batch;
-	enum status status =
-		exclusion_batch_get(read->access->store, &read->access->catalog, object, &batch, &read->error);
+	struct target_read *read = arg;
 
+	(void)object;
 	if (status != STATUS_OK)
 		return status;
 	/* K9: a restored cluster has the hash secret of its ancestor, and both may be running. */
-	const bool ours = memcmp(batch.hash_secret, read->filter.hash_secret, HASH_SECRET_SIZE) == 0 &&
-			  (!batch.names_cluster || memcmp(batch.cluster, read->filter.cluster, LINEAGE_ID_SIZE) == 0);
-	for (uint32_t i = 0; ours && status == STATUS_OK && i < batch.count; i++) {
-		const struct exclusion *item = &batch.items[i];
+	const bool ours = memcmp(batch->hash_secret, read->filter.hash_secret, HASH_SECRET_SIZE) == 0 &&
+			  (!batch->names_cluster || memcmp(batch->cluster, read->filter.cluster, LINEAGE_ID_SIZE) == 0);
+	for (uint32_t i = 0; ours && status == STATUS_OK && i < batch->count; i++) {
+		const struct exclusion *item = &batch->items[i];
 		const struct lost_erasure erasure = { item->hash, item->kind,
 			item->kind == EXCLUSION_PREFIX ? item->prefix_size : 0 };
 
 		if (is_lost(&read->filter, item) && !ARRAY_APPEND(read->found, read->count, erasure))
 			status = backup_no_memory(&read->error);
 	}
-	free(batch.items);
 	return status;
 }
 
@@ -117,16 +117,18 @@ static void read_target(void *arg)
 {
 	struct target_read *read = arg;
 	const struct shard_loss loss = read->filter.loss;
-	struct exclusion_object *objects;
-	size_t count;
+	struct exclusion_index batches = { 0 };
+	size_t count = 0;
 
-	read->status = exclusion_objects_list(read->access->store, &objects, &count, &read->error);
-	if (read->status != STATUS_OK)
-		return;
-	for (size_t i = 0; i < count && read->status == STATUS_OK; i++)
-		if (objects[i].version > loss.survived && objects[i].version < loss.resumed + BATCH_DELAY_MAX)
-			read->status = read_batch(read, objects[i]);
-	free(objects);
+	read->status = exclusion_index_list(read->access->store, &read->access->catalog, &batches, &read->error);
+	for (size_t i = 0; i < batches.count; i++)
+		if (batches.objects[i].version > loss.survived &&
+			batches.objects[i].version < loss.resumed + BATCH_DELAY_MAX)
+			batches.objects[count++] = batches.objects[i];
+	if (read->status == STATUS_OK)
+		read->status = exclusion_batches_read(read->access->store, &read->access->catalog, batches.objects,
+			count, add_batch, read, &read->error);
+	free(batches.objects);
 }
 
 /* --- on the event loop --- */

@@ -9,6 +9,7 @@
 #include "server/node/subject/subject_rows.h"
 #include "server/node/verbs.h"
 #include "storage/backup/exclusion_index.h"
+#include "storage/backup/exclusion_reader.h"
 #include "storage/backup/object.h"
 
 enum { PAIR_SIZE = 2 * sizeof(uint64_t) };
@@ -187,34 +188,33 @@ static void import(struct records_call *call, const struct peer_identity *who, s
 
 static void list_objects(struct records_call *call)
 {
-	struct exclusion_object *objects = NULL;
-	size_t count = 0;
+	struct exclusion_index batches = { 0 };
 
-	call->status = exclusion_objects_list(call->access->store, &objects, &count, &call->error);
-	for (size_t i = 0; call->status == STATUS_OK && i < count; i++)
-		add_pair(call, objects[i].version, objects[i].nonce);
-	free(objects);
+	call->status = exclusion_index_list(call->access->store, &call->access->catalog, &batches, &call->error);
+	for (size_t i = 0; call->status == STATUS_OK && i < batches.count; i++)
+		add_pair(call, batches.objects[i].version, batches.objects[i].nonce);
+	free(batches.objects);
 }
 
 /* A batch that is damaged must not hide the others. One that is gone has just been pruned. */
-static void read_object(struct records_call *call, struct exclusion_object object)
+static enum status add_batch(
+	void *arg, struct exclusion_object object, enum status status, struct exclusion_batch *batch)
 {
-	struct exclusion_batch batch;
-	const enum status status =
-		exclusion_batch_get(call->access->store, &call->access->catalog, object, &batch, &call->error);
+	struct records_call *call = arg;
 
-	if (status != STATUS_OK) {
-		call->answer.data[0] |= status == STATUS_CORRUPT;
-		call->status = status == STATUS_NOT_FOUND || status == STATUS_CORRUPT ? STATUS_OK : status;
-		return;
-	}
-	for (uint32_t i = 0; i < batch.count && make_room(call, RECORD_ROW_SIZE_MAX); i++) {
-		struct exclusion_record record = { .item = batch.items[i] };
+	(void)object;
+	call->answer.data[0] |= status == STATUS_CORRUPT;
+	for (uint32_t i = 0; status == STATUS_OK && i < batch->count && make_room(call, RECORD_ROW_SIZE_MAX); i++)
+		erasure_record_pack(
+			&(struct exclusion_record){ .item = batch->items[i] }, bytes_of(NULL, 0), &call->answer);
+	return call->status;
+}
 
-		record.item.origin = exclusion_batch_origin(&batch);
-		erasure_record_pack(&record, bytes_of(NULL, 0), &call->answer);
-	}
-	free(batch.items);
+static void read_objects(struct records_call *call)
+{
+	pack_u8(&call->answer, 0);
+	call->status = exclusion_batches_read(call->access->store, &call->access->catalog, call->objects,
+		call->object_count, add_batch, call, &call->error);
 }
 
 static void probe(struct records_call *call)
@@ -236,9 +236,7 @@ static void read_target(void *arg)
 	else if (call->kind == RECORDS_LIST_TARGET)
 		list_objects(call);
 	else if (make_room(call, 1))
-		pack_u8(&call->answer, 0);
-	for (unsigned i = 0; call->status == STATUS_OK && i < call->object_count; i++)
-		read_object(call, call->objects[i]);
+		read_objects(call);
 }
 
 static void open_target(struct records_call *call, const struct backup_target *target)
