@@ -170,6 +170,18 @@ static enum status clean_range(const struct pass *pass, const struct bound *firs
 	return status;
 }
 
+/* The marks that begin with "record-" or "record/" are erasure records. They have only hashes and stay for 30 days or
+ * more, so counting them would make every pass dearer with each erasure. */
+#define RECORDS_FIRST                                                                                                  \
+	{                                                                                                              \
+		8, "mrecord-"                                                                                          \
+	}
+#define RECORDS_END                                                                                                    \
+	{                                                                                                              \
+		8, "mrecord0"                                                                                          \
+	}
+static_assert(ENGINE_SPACE_MARKS == 'm', "these bounds begin with the tag");
+
 /* Every write overwrites session records and marks, which hold no user keys or values, so RocksDB compacts those in its
  * own time. A deleted mark is erased, because a fence names a prefix. */
 enum status engine_drop_obsolete(struct engine *engine)
@@ -183,7 +195,9 @@ enum status engine_drop_obsolete(struct engine *engine)
 	end.key[0] = ENGINE_SPACE_MARKS + 1;
 	pass.ignore_overwrites = true;
 	if (status == STATUS_OK)
-		status = clean_range(&pass, &first, &end);
+		status = clean_range(&pass, &first, &(struct bound)RECORDS_FIRST);
+	if (status == STATUS_OK)
+		status = clean_range(&pass, &(struct bound)RECORDS_END, &end);
 	if (resized)
 		engine_table_size_restore(engine);
 	rocksdb_release_snapshot(engine->db, pass.snapshot);
@@ -217,7 +231,8 @@ static void list_ranges(struct engine *engine, struct key_ranges *ranges)
 	static const struct key_range always[] = {
 		{ { 1, { ENGINE_SPACE_ENDS } }, { 1, { ENGINE_SPACE_ENDS + 1 } } },
 		{ { 1 + FEED_MAGIC_SIZE, "k" FEED_KEY_MAGIC }, { 1 + FEED_MAGIC_SIZE, "k" FEED_KEY_END } },
-		{ { 2, { ENGINE_SPACE_MARKS, 1 } }, { 1, { ENGINE_SPACE_MARKS + 1 } } },
+		{ { 2, { ENGINE_SPACE_MARKS, 1 } }, RECORDS_FIRST },
+		{ RECORDS_END, { 1, { ENGINE_SPACE_MARKS + 1 } } },
 	};
 	static_assert(ENGINE_SPACE_KEYS == 'k', "the feeds' bounds begin with the tag");
 

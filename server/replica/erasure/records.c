@@ -8,7 +8,7 @@
 #include "wire/txn.h"
 
 #define STATE_MARK   "records"
-#define INDEX_PREFIX "record-id/"
+#define INDEX_PREFIX "record-id/" /* Erasure passes skip these rows and the records, by their prefixes. */
 enum { PREFIX_SIZE = RECORD_KEY_SIZE - 8, INDEX_KEY_SIZE = sizeof(INDEX_PREFIX) - 1 + 16 };
 
 struct bytes record_key(uint64_t position, uint8_t out[RECORD_KEY_SIZE])
