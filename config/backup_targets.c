@@ -13,9 +13,23 @@
 
 enum { RATE_MIN = 1024 };
 
-enum { URL, PLACE, KEY_FILE, CREDENTIALS, NODE_CREDENTIALS, ARCHIVE, READ_ONLY, EVERY, FULL_EVERY, KEEP, RATE, KEYS };
+enum {
+	URL,
+	PLACE,
+	KEY_FILE,
+	CREDENTIALS,
+	NODE_CREDENTIALS,
+	ARCHIVE,
+	READ_ONLY,
+	EVERY,
+	FULL_EVERY,
+	KEEP,
+	RATE,
+	ERASE_WITHIN,
+	KEYS
+};
 static const char *const keys[KEYS] = { "url", "place", "key_file", "credentials_file", "node_credentials", "archive",
-	"read_only", "every", "full_every", "keep", "rate" };
+	"read_only", "every", "full_every", "keep", "rate", "erase_within" };
 static const struct map_shape shape = { keys, KEYS, CREDENTIALS, "a map with url, place and key_file",
 	"in a backup target", CREDENTIALS };
 
@@ -63,12 +77,19 @@ static bool read_schedule(
 	ok = read_period(reader, fields[KEEP], &schedule->keep_s) && ok;
 	if (retention_is_implausible(schedule->keep_s))
 		schema_warn(reader, fields[KEEP], "keeps backups for less than a day", SHORT_RETENTION_FIX);
+	ok = read_period(reader, fields[ERASE_WITHIN], &schedule->erase_within_s) && ok;
+	if (retention_is_implausible(schedule->erase_within_s))
+		schema_warn(reader, fields[ERASE_WITHIN], "deletes backups within a day of an erasure",
+			SHORT_RETENTION_FIX);
 	if (rate != NULL && (rate->kind != YAML_SCALAR ||
 				    !backup_rate_parse(schema_is_false(rate) ? "off" : rate->text, &schedule->rate)))
 		ok = schema_mistake(reader, rate, "a rate of at least 1KiB", "write bytes per second, such as 50MiB");
 	if (ok && schedule->every_s == 0 && schedule->full_every_s != 0)
 		return schema_fault(reader, fields[FULL_EVERY], "add `every`",
 			"full_every applies to scheduled backups, and the target has none");
+	if (ok && schedule->every_s == 0 && schedule->erase_within_s != 0)
+		return schema_fault(reader, fields[ERASE_WITHIN], "add `every`",
+			"erase_within is met by scheduled backups, and the target has none");
 	if (ok && target->read_only && (schedule->every_s != 0 || schedule->keep_s != 0 || schedule->rate != 0))
 		return schema_fault(reader, fields[READ_ONLY], "remove every, full_every, keep and rate",
 			"a read-only target cannot have a schedule");

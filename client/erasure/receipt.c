@@ -134,6 +134,18 @@ bool receipt_unexcluded(const struct receipt *receipt, struct erase_backups *tar
 	return false;
 }
 
+/* BR2: each home lists the backups from before the subject's last erasure there, so the longest list is whole only if
+ * none is missing. */
+static bool all_have_listed(const struct receipt *receipt, struct bytes target)
+{
+	struct erase_backups entry;
+
+	for (struct target_walk walk = { .receipt = receipt }; next_target(&walk, &entry);)
+		if (!entry.listed && bytes_equal(entry.target, target))
+			return false;
+	return receipt_unconfirmed(receipt) == 0;
+}
+
 /* Combines the statements about the first target whose name sorts after `after`. It has the exclusion only if no node
  * says otherwise, and the longest list of backups counts. False if there is no such target. */
 static bool merge_target(const struct receipt *receipt, struct bytes after, struct erase_backups *merged)
@@ -146,6 +158,12 @@ static bool merge_target(const struct receipt *receipt, struct bytes after, stru
 
 		if (order > 0 || bytes_compare(entry.target, after) <= 0)
 			continue;
+		if (entry.partial && !all_have_listed(receipt, entry.target)) {
+			entry.listed = false;
+			if (entry.excluded)
+				entry.problem = bytes_text(
+					"a node that may know when the subject was erased has not listed them");
+		}
 		const bool excluded = entry.excluded && (order < 0 || merged->excluded);
 		const struct bytes problem = order < 0 || !entry.excluded ? entry.problem : merged->problem;
 
@@ -258,7 +276,9 @@ static void write_backups(struct json_writer *json, const struct receipt *receip
 		json_begin_object(json, NULL);
 		json_write_bytes(json, "target", target.target);
 		json_write_bytes(json, "place", target.place);
-		json_write_bool(json, "exclusion_stored", target.excluded);
+		json_write_bool(json, "exclusion_stored", target.excluded && !target.removed);
+		if (target.removed)
+			json_write_bool(json, "removed", true);
 		write_holders(json, &target);
 		if (target.keep_s == 0)
 			json_write_null(json, "keep_s");

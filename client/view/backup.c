@@ -56,6 +56,7 @@ json_t *backup_target_item(const struct cluster_map *map, const struct backup_ta
 	set(item, "every_s", number_or_null(target->schedule.every_s));
 	set(item, "full_every_s", number_or_null(target->schedule.full_every_s));
 	set(item, "keep_s", number_or_null(target->schedule.keep_s));
+	set(item, "erase_within_s", number_or_null(target->schedule.erase_within_s));
 	set(item, "rate", number_or_null(target->schedule.rate));
 	set(item, "last_scheduled_at", json_time_us(target->scheduled_us));
 	return item;
@@ -255,6 +256,19 @@ static json_t *policy_items(const struct cluster_map *map, const struct statuses
 	return items;
 }
 
+static json_t *deadline_items(const struct cluster_map *map)
+{
+	const struct backup_state *state = &map->backup;
+	json_t *items = json_array();
+
+	for (const struct backup_target *at = state->targets; at < state->targets + state->target_count; at++)
+		if (at->schedule.erase_within_s != 0)
+			json_array_append_new(items, json_pack("{ss sI so}", "target", at->name, "erase_within_s",
+							     (json_int_t)at->schedule.erase_within_s, "problem",
+							     text_or_null(backup_deadline_problem(map, at))));
+	return items;
+}
+
 static json_t *status_item(const struct cluster_map *map, const struct statuses *statuses, struct bytes progress)
 {
 	const struct backup_state *state = &map->backup;
@@ -270,6 +284,7 @@ static json_t *status_item(const struct cluster_map *map, const struct statuses 
 	set(item, "state", json_string(map_feature(map, FEATURE_BACKUP) ? name : "unavailable"));
 	set(item, "policies", policy_items(map, statuses, progress));
 	set(item, "recent", recent);
+	set(item, "deadlines", deadline_items(map));
 	return item;
 }
 

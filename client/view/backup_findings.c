@@ -161,6 +161,11 @@ static void advise_on_target(const struct cluster_map *map, const struct backup_
 
 	for (uint32_t i = 0; i < map->policy_count; i++)
 		usable = usable || backup_target_takes(map, &map->policies[i], target);
+	if (backup_deadline_problem(map, target)[0] != '\0')
+		add_advice(items,
+			json_sprintf("erased data may stay in backup target %s beyond its erase_within", target->name),
+			backup_deadline_problem(map, target),
+			"remove the cause; the next automatic prune then tries again");
 	if (!usable)
 		add_advice(items,
 			json_sprintf("no policy allows all of %s, so nothing can be backed up to %s",

@@ -72,6 +72,14 @@ static const struct field fields[] = {
 	FIELD(BACKUP_NOTE_SEARCH, note_search.ownership_digest, target.revision),
 	FIELD(BACKUP_RELEASE_RECORDS, release_records.target, target.id),
 	FIELD(BACKUP_RELEASE_RECORDS, release_records.version, cut),
+	FIELD(BACKUP_NOTE_DEADLINE, note_deadline.target, target.id),
+	FIELD(BACKUP_NOTE_DEADLINE, note_deadline.stale_base, run),
+	FIELD(BACKUP_NOTE_DEADLINE, note_deadline.needs_full, full),
+	FIELD(BACKUP_NOTE_DEADLINE, note_deadline.problem, cause),
+	FIELD(BACKUP_NOTE_VERIFIED, note_verified.target, target.id),
+	FIELD(BACKUP_NOTE_VERIFIED, note_verified.policy, stream),
+	FIELD(BACKUP_NOTE_VERIFIED, note_verified.base, run),
+	FIELD(BACKUP_NOTE_VERIFIED, note_verified.damaged, full),
 };
 
 static void copy_fields_to_slots(const struct backup_change *backup, struct backup_slots *slots)
@@ -168,6 +176,14 @@ static void ancestors_codec(struct codec codec, struct backup_add_ancestors *ado
 	}
 }
 
+static void deadline_codec(struct codec codec, struct backup_set_schedule *wanted)
+{
+	if (!CODEC_TAIL(codec, wanted->schedule.erase_within_s != 0 || wanted->clears_deadline))
+		return;
+	codec_u32(codec, &wanted->schedule.erase_within_s);
+	CODEC_SET(codec, wanted->clears_deadline, wanted->schedule.erase_within_s == 0);
+}
+
 static void slots_codec(struct codec codec, struct backup_slots *slots)
 {
 	codec_bool(codec, &slots->full);
@@ -189,6 +205,8 @@ static void tail_codec(struct codec codec, struct backup_change *backup)
 		ancestors_codec(codec, &backup->add_ancestors);
 	if (backup->action == BACKUP_ADD_TARGET)
 		addition_codec(codec, &backup->add_target);
+	if (backup->action == BACKUP_SET_SCHEDULE)
+		deadline_codec(codec, &backup->set_schedule);
 	if (backup->action == BACKUP_NOTE_IDENTITY)
 		CODEC_RAW(codec, backup->note_identity.identity);
 	if (backup->action == BACKUP_GIVE_UP_POLICY)

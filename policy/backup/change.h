@@ -33,7 +33,9 @@ enum backup_action {
 	BACKUP_RELEASE_RECORDS = 23,
 	/* From level 5. */
 	BACKUP_MARK_LOST_POLICY = 24,
-	BACKUP_ACTION_LAST = BACKUP_MARK_LOST_POLICY,
+	BACKUP_NOTE_DEADLINE = 25,
+	BACKUP_NOTE_VERIFIED = 26,
+	BACKUP_ACTION_LAST = BACKUP_NOTE_VERIFIED,
 };
 
 /* --- an administrator's actions, in CHANGE_BACKUP ----------------------------------------------------------- */
@@ -63,6 +65,9 @@ struct backup_forget_target {
 struct backup_set_schedule {
 	char name[BACKUP_TARGET_NAME_MAX];
 	struct backup_schedule schedule;
+	/* Level 5. Earlier clients do not know erase_within_s, so the target keeps its own unless this is set or the
+	 * schedule has one. */
+	bool clears_deadline;
 };
 
 struct backup_rotate_key {
@@ -170,6 +175,20 @@ struct backup_release_records {
 	uint64_t version; /* Shards may drop their erasure records up to this version. */
 };
 
+/* What the prune of a target with a deadline has found. See struct backup_deadline_state. */
+struct backup_note_deadline {
+	uint64_t target;
+	uint64_t stale_base;
+	bool needs_full; /* The next scheduled backup is due at once. */
+	char problem[BACKUP_CAUSE_MAX];
+};
+
+struct backup_note_verified {
+	uint64_t target, policy;
+	uint64_t base; /* The ID of the full backup that a node has read. */
+	bool damaged;
+};
+
 /* --- the change --------------------------------------------------------------------------------------------- */
 
 /* The released encoding has these slots for every action. A table in change.c assigns each field to its slot. */
@@ -207,6 +226,8 @@ struct backup_change {
 		struct backup_note_identity note_identity;
 		struct backup_note_search note_search;
 		struct backup_release_records release_records;
+		struct backup_note_deadline note_deadline;
+		struct backup_note_verified note_verified;
 	};
 	/* The slots that the action does not use. Meta ignores them, but senders fill some, and a decoded change must
 	 * encode to the same bytes. */

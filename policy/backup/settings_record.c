@@ -96,6 +96,8 @@ uint64_t settings_digest(const struct cluster_map *map)
 		pack_u32(&packer, target->schedule.full_every_s);
 		pack_u32(&packer, target->schedule.keep_s);
 		pack_u64(&packer, target->schedule.rate);
+		if (target->schedule.erase_within_s != 0)
+			pack_u32(&packer, target->schedule.erase_within_s);
 	}
 	return hash64_seeded(pack_result(&packer), map_feature(map, FEATURE_INVENTORY) ? listing_digest(map) : 0);
 }

@@ -88,3 +88,9 @@ enum backup_hold backup_schedule_hold_of(const struct cluster_map *map)
 		return BACKUP_HOLD_UNDECIDED;
 	return partly ? BACKUP_HOLD_RESTORE_FAILED : BACKUP_HOLD_NONE;
 }
+
+const char *backup_deadline_problem(const struct cluster_map *map, const struct backup_target *target)
+{
+	return target->schedule.erase_within_s != 0 && map->restores->is_drill ? "a drill does not apply it"
+									       : target->deadline.problem;
+}

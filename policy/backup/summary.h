@@ -24,6 +24,9 @@ uint64_t backup_time_us(const struct backup_state *state, uint64_t id, uint64_t 
 enum backup_hold { BACKUP_HOLD_NONE, BACKUP_HOLD_UNDECIDED, BACKUP_HOLD_RESTORING, BACKUP_HOLD_RESTORE_FAILED };
 enum backup_hold backup_schedule_hold_of(const struct cluster_map *map);
 
+/* Why the target's erase_within may be missed. Empty if it has none, or if no reason is known. */
+const char *backup_deadline_problem(const struct cluster_map *map, const struct backup_target *target);
+
 static inline uint64_t backup_summary_age_s(const struct backup_summary *summary, uint64_t wall_us)
 {
 	return wall_us > summary->since_us ? (wall_us - summary->since_us) / 1000000 : 0;

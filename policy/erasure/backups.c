@@ -8,7 +8,7 @@ static void entry_codec(struct codec codec, struct erase_backups *entry)
 	codec_bytes(codec, &entry->target, ERASE_BACKUP_TEXT_MAX);
 	CODEC_CHECK(codec, entry->target.size > 0);
 	codec_bytes(codec, &entry->place, ERASE_BACKUP_TEXT_MAX);
-	CODEC_FLAGS(codec, &entry->excluded, &entry->listed);
+	CODEC_FLAGS(codec, &entry->excluded, &entry->listed, &entry->removed, &entry->partial);
 	codec_bytes(codec, &entry->problem, ERASE_BACKUP_TEXT_MAX);
 	codec_u32(codec, &entry->keep_s);
 	codec_u64(codec, &entry->until_us);

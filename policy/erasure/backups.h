@@ -10,14 +10,17 @@ enum {
 	ERASE_BACKUP_TEXT_MAX = 200, /* Bytes of a name, place or problem. */
 	ERASE_BACKUP_LABEL_MAX = 32,
 	ERASE_BACKUPS_NAMED_MAX = 64,
-	ERASE_BACKUPS_SIZE_MAX = 56 << 10, /* Of the entries of all targets. */
+	ERASE_BACKUPS_SIZE_MAX = 64 << 10, /* Of the entries of all targets. */
 };
 
 struct erase_backups {
 	struct bytes target, place;
-	bool excluded;	      /* The target has the exclusion, so no restore from it undoes the erasure. */
-	bool listed;	      /* The fields after `problem` are known. */
-	struct bytes problem; /* Why one of those two is false. If neither is, a note on the target, or empty. */
+	bool excluded; /* The target has the exclusion, so no restore from it undoes the erasure. */
+	bool listed;   /* The fields after `problem` are known. */
+	/* These two are set only for a client of level 5. */
+	bool removed; /* With `excluded`: the target is not attached, and only the cluster has the erasure's record. */
+	bool partial; /* The list leaves out backups that only another home of the subject can rule out. */
+	struct bytes problem; /* Why `excluded` or `listed` is false. If neither is, a note on the target, or empty. */
 	uint32_t keep_s;      /* The target's retention; 0: none. */
 	uint64_t until_us;    /* Unix time by which retention is expected to delete them all; 0: it sets no date. */
 	uint32_t count;	      /* Backups that may hold the erased data. */

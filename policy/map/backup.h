@@ -25,6 +25,20 @@ struct backup_schedule {
 	uint32_t full_every_s; /* A scheduled backup is full once its base is this old; 0: never. */
 	uint32_t keep_s;       /* How far back restores must be possible; 0: nothing is pruned automatically. */
 	uint64_t rate;	       /* Of automatic backups; see backup_run.rate. */
+	/* Level 5: erased bytes leave the target within this time, despite `keep_s`; 0: off. Needs `every_s`. */
+	uint32_t erase_within_s;
+};
+
+static inline bool backup_schedule_equal(const struct backup_schedule *a, const struct backup_schedule *b)
+{
+	return a->every_s == b->every_s && a->full_every_s == b->full_every_s && a->keep_s == b->keep_s &&
+	       a->rate == b->rate && a->erase_within_s == b->erase_within_s;
+}
+
+/* What the nodes have found out about a target's erase_within_s. Zero without one. */
+struct backup_deadline_state {
+	uint64_t stale_base;		/* No new backup builds on a full one with this ID or a lower one. */
+	char problem[BACKUP_CAUSE_MAX]; /* Why the deadline may be missed; empty if the last prune found no reason. */
 };
 
 struct backup_target {
@@ -48,6 +62,7 @@ struct backup_target {
 	/* Level 4: the last epoch that survived a rebuild of meta, until a search of the target has added to `history`
 	 * what later, lost changes put there. Otherwise 0. */
 	uint64_t lost_after_epoch;
+	struct backup_deadline_state deadline;
 };
 
 bool backup_identity_is_known(const uint8_t identity[BACKUP_IDENTITY_SIZE]);
@@ -68,7 +83,15 @@ struct backup_stream {
 	uint64_t last_cut;
 	uint32_t failures;  /* Failed backups since `last`. */
 	uint64_t failed_us; /* Wall clock at the latest of them. */
+	uint64_t verified;  /* If the target has a deadline: the latest full backup that was read back intact, or 0. */
 };
+
+static inline bool backup_stream_awaits_verification(
+	const struct backup_target *target, const struct backup_stream *stream)
+{
+	return target->schedule.erase_within_s != 0 && stream->base > target->deadline.stale_base &&
+	       stream->base != stream->verified;
+}
 
 enum backup_stage {
 	BACKUP_SCAN = 1,   /* Shards start archiving, and scan if their role is FULL. */
@@ -173,8 +196,8 @@ void backup_state_clear(struct backup_state *state); /* Keeps `streams` and `str
 void backup_target_codec(struct codec codec, struct backup_target *target);
 uint64_t backup_state_digest(const struct backup_state *state);
 void backup_state_codec(struct codec codec, struct backup_state *state);
-/* Which targets are read-only. A level 3 map has this after its level 2 sections. */
-void backup_read_only_codec(struct codec codec, struct backup_state *state);
+/* Which targets are read-only, and from level 5 their deadlines. A level 3 map has this after its level 2 sections. */
+void backup_target_options_codec(struct codec codec, struct backup_state *state, uint8_t level);
 void backup_identities_codec(struct codec codec, struct backup_state *state); /* The same for level 4. */
 
 #endif

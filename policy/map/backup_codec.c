@@ -23,6 +23,7 @@ void backup_target_codec(struct codec codec, struct backup_target *target)
 
 static void stream_codec(struct codec codec, struct backup_stream *stream)
 {
+	CODEC_SET(codec, stream->verified, 0);
 	codec_u64(codec, &stream->policy);
 	codec_u64(codec, &stream->target);
 	codec_u64(codec, &stream->id);
@@ -106,10 +107,27 @@ void backup_state_codec(struct codec codec, struct backup_state *state)
 	CODEC_CHECK(codec, is_used(state));
 }
 
-void backup_read_only_codec(struct codec codec, struct backup_state *state)
+static void deadline_codec(struct codec codec, struct backup_target *target)
 {
-	for (uint32_t i = 0; i < state->target_count; i++)
-		codec_bool(codec, &state->targets[i].read_only);
+	codec_u32(codec, &target->schedule.erase_within_s);
+	CODEC_CHECK(codec, target->schedule.erase_within_s != 0);
+	codec_u64(codec, &target->deadline.stale_base);
+	CODEC_TEXT(codec, target->deadline.problem);
+}
+
+void backup_target_options_codec(struct codec codec, struct backup_state *state, uint8_t level)
+{
+	for (struct backup_target *target = state->targets; target < state->targets + state->target_count; target++) {
+		bool has_deadline = level >= FEATURE_BACKUP_DEADLINE && target->schedule.erase_within_s != 0;
+
+		CODEC_FLAGS(codec, &target->read_only, &has_deadline);
+		CODEC_CHECK(codec, !has_deadline || level >= FEATURE_BACKUP_DEADLINE);
+		if (has_deadline)
+			deadline_codec(codec, target);
+		for (uint32_t i = 0; has_deadline && i < state->stream_count; i++)
+			if (state->streams[i].target == target->id)
+				codec_u64(codec, &state->streams[i].verified);
+	}
 }
 
 void backup_identities_codec(struct codec codec, struct backup_state *state)
@@ -147,11 +165,13 @@ uint64_t backup_state_digest(const struct backup_state *backup)
 			codec_u32(codec, &state->targets[i].times_readded);
 		if (state->targets[i].lost_after_epoch != 0)
 			codec_u64(codec, &state->targets[i].lost_after_epoch);
+		if (state->targets[i].schedule.erase_within_s != 0)
+			deadline_codec(codec, &state->targets[i]);
 		digest = fold(&packer, digest) + state->targets[i].read_only;
 	}
 	for (uint32_t i = 0; i < state->stream_count; i++) {
 		stream_codec(codec, &state->streams[i]);
-		digest = fold(&packer, digest);
+		digest = fold(&packer, digest) + state->streams[i].verified;
 	}
 	for (uint32_t i = 0; i < state->result_count; i++) {
 		result_codec(codec, &state->results[i]);

@@ -640,7 +640,7 @@ static void map_codec(struct codec codec, struct pass *pass)
 	if (map_feature(map, FEATURE_ACCESS))
 		access_codec(codec, &map->access, pass->cutter);
 	if (map_feature(map, FEATURE_LINEAGE)) {
-		backup_read_only_codec(codec, &map->backup);
+		backup_target_options_codec(codec, &map->backup, map->feature_level);
 		lineage_codec(codec, &map->lineage);
 	}
 	if (map_feature(map, FEATURE_INVENTORY)) {

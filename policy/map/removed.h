@@ -35,6 +35,12 @@ static inline void removed_target_add_policy(struct removed_target *target, uint
 	target->history[policy % BACKUP_POLICY_SLOTS / 8] |= (uint8_t)(1U << policy % 8);
 }
 
+/* Whether it was removed and not forgotten. From level 5, `incomplete` alone marks one that a predecessor removed. */
+static inline bool removed_target_is_remembered(const struct removed_target *target, uint8_t level)
+{
+	return target->removed_us != 0 || (level >= FEATURE_INHERITED_REMOVALS && target->incomplete);
+}
+
 /* The entry of the same store, whatever its name and URL. NULL if there is none. */
 const struct removed_target *removed_target_find(
 	const struct removed_targets *removed, const uint8_t *fingerprint, const uint8_t *identity);

@@ -52,12 +52,13 @@ function lag({ lag_us, stalled }) {
 	return stalled ? html`<span class="refused">at least ${text}</span>` : text;
 }
 /** @param {Target} target */
-function schedule({ every_s, full_every_s, keep_s, read_only }) {
+function schedule({ every_s, full_every_s, keep_s, erase_within_s, read_only }) {
 	if (read_only) return 'read-only';
 	const parts = [
 		every_s ? `every ${exactly(every_s)}` : 'manual',
 		full_every_s && `full every ${exactly(full_every_s)}`,
 		keep_s && `kept ${exactly(keep_s)}`,
+		erase_within_s && `erase within ${exactly(erase_within_s)}`,
 	];
 	return html`${parts[0]}<br /><span class="faint">${parts.slice(1).filter(Boolean).join(', ')}</span>`;
 }

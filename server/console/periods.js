@@ -7,6 +7,7 @@ import { Table, time, Toned, utc } from './parts.js';
  * The fields of docs/schema/BackupPeriods.json that the page uses.
  * @typedef {{ policy: string, target: string, cluster: string, from: string, to: string }} Period
  * @typedef {{ name: string, place: string, read_only: boolean, every_s: ?number, full_every_s: ?number, keep_s: ?number,
+ *   erase_within_s: ?number,
  *   listed_at: ?string, periods: ?Period[], unusable_backups: ?number, error: ?string }} Target
  * @typedef {{ policy: string, target: ?string, stalled: boolean }} Stream
  * @typedef {{ policy: string, target: Target, periods: Period[], stalled: boolean }} Line

@@ -36,7 +36,7 @@ const node_columns = [
 ];
 /** @type {Columns<Target>} */
 const target_columns = [
-	['Target', (one) => `${one.target} (${one.place})`, 'prose'],
+	['Target', (one) => (one.place ? `${one.target} (${one.place})` : one.target), 'prose'],
 	['Excluded from restores', (one) => yes_wanted(one.exclusion_stored)],
 	['Backups that may hold the data', (one) => one.count ?? '–', 'number'],
 	['Held until', (one) => time(one.held_until, one.count === 0 ? '–' : 'no end date yet')],

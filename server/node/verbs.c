@@ -188,6 +188,7 @@ static const struct verb verbs[] = {
 	PEER("backup.logs.report",   log_archiver_reported),
 	PEER("backup.records.held",  erasure_records_acknowledged),
 	PEER("backup.records.offer", erasure_records_offered),
+	PEER("backup.deadline",      backup_deadline_received),
 	PEER("backup.release",       backup_release_received),
 	PEER("backup.report",        backup_reports_received),
 	PEER("backup.restore.alive", restore_alive_heard),

@@ -55,6 +55,7 @@ verb_peer_fn erasure_records_offered, erasure_records_acknowledged;
 verb_peer_fn backup_reports_received, backup_commit_received, backup_committed_received, backup_retention_delegated,
 	key_exchange_wanted, key_exchange_received, capture_activity_heard, log_archiver_reported, restore_alive_heard;
 verb_peer_fn backup_identity_received;
+verb_peer_fn backup_deadline_received;
 verb_peer_fn backup_release_received;
 verb_peer_fn backup_search_received;
 /* check/ */

@@ -6,8 +6,11 @@
 
 #include "base/array.h"
 #include "base/time_units.h"
+#include "policy/backup/summary.h"
 #include "policy/erasure/lost_changes.h"
+#include "policy/map/inventory.h"
 #include "storage/backup/archive.h"
+#include "storage/backup/exclusion.h"
 #include "storage/backup/merge.h"
 #include "storage/backup/old_versions.h"
 
@@ -260,6 +263,7 @@ struct holder_search {
 		newest_us; /* The latest time that a counted backup is dated. Retention keeps it until that has aged. */
 	bool held[ERASE_POLICIES_MAX]; /* By position in the request. */
 	bool undated;		       /* Retention leaves other clusters' backups alone. */
+	bool unrelated;		       /* A deadline leaves alone those that are not an ancestor's. */
 	bool lost_changes;	       /* See lost_changes_concern(). */
 };
 
@@ -280,6 +284,7 @@ static bool take_stream(struct holder_search *search, const struct backup_stream
 			holds = search->held[i] = true;
 	}
 	search->undated |= holds && !own;
+	search->unrelated |= holds && !own && lineage_find(&search->map->lineage, stream->cluster) == NULL;
 	return holds;
 }
 
@@ -351,6 +356,18 @@ static uint64_t deletable_us(const struct backup_leftovers *leftovers, uint64_t 
 	return leftovers->locked_until_us > default_us ? leftovers->locked_until_us : default_us;
 }
 
+/* When the bucket has let go of what a prune deletes at `expiry_us`; 0 if that is unknown. */
+static uint64_t gone_us(
+	const struct backup_leftovers *leftovers, uint64_t written_us, uint64_t expiry_us, uint32_t lag_s)
+{
+	const uint64_t unlocked_us = deletable_us(leftovers, written_us);
+
+	if (unlocked_us == UINT64_MAX)
+		return 0;
+	return (unlocked_us > expiry_us ? unlocked_us : expiry_us) +
+	       ((uint64_t)lag_s + (uint64_t)leftovers->bucket.soft_delete_days * DAY_S) * SECOND_US;
+}
+
 void backup_holders_find(const struct backup_listing *listing, const struct backup_leftovers *leftovers,
 	const struct cluster_map *map, const struct backup_target *target, const struct erase_request *request,
 	uint64_t erased_us, uint64_t now_us, struct backup_holders *holders)
@@ -387,7 +404,8 @@ void backup_holders_find(const struct backup_listing *listing, const struct back
 		search.undated |= left->outlived;
 	}
 	for (uint32_t i = 0; i < request->policy_count; i++) {
-		if (!finished && is_running(map, target, request->policies[i].id))
+		if (!finished && is_running(map, target, request->policies[i].id) &&
+			(holders->count > 0 || may_precede(map->backup.run.started_us, period)))
 			running = search.held[i] = true;
 		const uint64_t at_us =
 			search.held[i] ? clean_base_us(listing, map, target, &request->policies[i], period) : 0;
@@ -401,14 +419,31 @@ void backup_holders_find(const struct backup_listing *listing, const struct back
 	const uint32_t lag_s =
 		keep_s / PRUNES_PER_PERIOD < PRUNE_PERIOD_MAX_S ? keep_s / PRUNES_PER_PERIOD : PRUNE_PERIOD_MAX_S;
 
-	if (holders->count == 0 || clean_us == UINT64_MAX || keep_s == 0 || listing->damaged_count > 0 ||
-		search.undated)
+	if (holders->count == 0 || listing->damaged_count > 0)
 		return;
-	const uint64_t expiry_us = clean_us + (uint64_t)keep_s * SECOND_US,
-		       unlocked_us = deletable_us(leftovers, clean_us);
+	if (clean_us != UINT64_MAX && keep_s != 0 && !search.undated)
+		holders->until_us = gone_us(leftovers, clean_us, clean_us + keep_s * SECOND_US, lag_s);
+	if (target->schedule.erase_within_s == 0 || backup_deadline_problem(map, target)[0] != '\0' || search.unrelated)
+		return;
+	const uint64_t deadline_us =
+		gone_us(leftovers, now_us, now_us + target->schedule.erase_within_s * SECOND_US, 0);
 
-	if (unlocked_us != UINT64_MAX)
-		holders->until_us =
-			(unlocked_us > expiry_us ? unlocked_us : expiry_us) +
-			((uint64_t)lag_s + (uint64_t)leftovers->bucket.soft_delete_days * DAY_S) * SECOND_US;
+	if (holders->until_us == 0 || (deadline_us != 0 && deadline_us < holders->until_us))
+		holders->until_us = deadline_us;
+}
+
+/* BR1: a record is pruned only once it is older than the target's backups, and a restore refuses the backups for which
+ * that has failed. Keys that left by a change of the rules, or below level 4, have no record. */
+uint64_t backup_records_cover_from_us(const struct backup_listing *listing, const struct cluster_map *map,
+	const struct backup_target *target, uint64_t now_us)
+{
+	const uint64_t unpruned_us = exclusions_needed_from_us(listing, NULL, now_us);
+
+	for (const struct backup_manifest *at = listing->manifests; at < listing->manifests + listing->count; at++)
+		for (uint32_t i = 0; is_own(at, map) && i < at->policy_count; i++)
+			if (at->level < FEATURE_ERASURE_RECORDS ||
+				removed_target_lost_erasures(
+					&map->inventory->removed, target, at->policies[i].base_cut))
+				return now_us;
+	return unpruned_us > map->backup.rules_us ? unpruned_us : map->backup.rules_us;
 }

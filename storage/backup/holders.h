@@ -49,5 +49,8 @@ struct backup_holders {
 void backup_holders_find(const struct backup_listing *listing, const struct backup_leftovers *leftovers,
 	const struct cluster_map *map, const struct backup_target *target, const struct erase_request *request,
 	uint64_t erased_us, uint64_t now_us, struct backup_holders *holders);
+/* A subject that left the cluster after this Unix time still has an erasure record in its last home. Pure. */
+uint64_t backup_records_cover_from_us(const struct backup_listing *listing, const struct cluster_map *map,
+	const struct backup_target *target, uint64_t now_us);
 
 #endif

@@ -77,6 +77,7 @@ static enum status load_manifest(struct backup_store *store, struct backup_fetch
 	}
 	if (status != STATUS_OK)
 		return status == STATUS_NOT_FOUND ? STATUS_OK : status; /* It was pruned meanwhile. */
+	manifest.level = buffer_bytes(manifest.rules).size > 0 ? manifest.rules->data[0] : 0;
 	buffer_unref(manifest.rules);
 	manifest.rules = NULL;
 	manifest.stored_us = found->stored_us;

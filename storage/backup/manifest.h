@@ -50,6 +50,7 @@ struct backup_manifest {
 	uint32_t elsewhere_count;
 	struct buffer *rules; /* At the cut; see storage/backup/rules.h. */
 	uint64_t stored_us;   /* Unix time by the store's clock. It is not encoded, and only a listing sets it. */
+	uint8_t level;	      /* The feature level of `rules`, or 0. Only a listing sets it. */
 };
 
 /* The Unix time of the backup's state. That is the cut's, unless versions were ahead of the clock. */

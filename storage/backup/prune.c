@@ -5,6 +5,7 @@
 
 #include "base/array.h"
 #include "storage/backup/archive.h"
+#include "storage/backup/deadline.h"
 #include "storage/backup/exclusion.h"
 #include "storage/backup/garbage.h"
 
@@ -211,33 +212,65 @@ static enum status check_undamaged(const struct pruner *pruner)
 	return STATUS_OK;
 }
 
-static enum status remove_manifests(struct pruner *pruner)
+static enum status remove_manifest(struct pruner *pruner, const uint8_t cluster[BACKUP_CLUSTER_SIZE], uint64_t id)
 {
 	struct backup_pruned *pruned = pruner->pruned;
 	struct backup_prune_gate *gate = pruner->writers.dry_run ? NULL : pruner->writers.gate;
 
+	if (gate && !gate->open) {
+		gate->refused = true;
+		return backup_fail(pruner->error, STATUS_CONFLICT,
+			"the prune lost contact with meta, so a restore may have started; run it again");
+	}
+	const enum status status =
+		pruner->writers.dry_run
+			? STATUS_OK
+			: backup_store_remove(pruner->store, backup_name_manifest(cluster, id).text, pruner->error);
+
+	if (status != STATUS_OK)
+		return status;
+	pruned->objects++;
+	return ARRAY_APPEND(pruned->deleted, pruned->deleted_count, backup_label_of(cluster, id))
+		       ? STATUS_OK
+		       : backup_no_memory(pruner->error);
+}
+
+/* Dooms this cluster's backups that the deadline requires, and removes the manifests of its ancestors'. */
+static enum status apply_deadline(struct pruner *pruner)
+{
+	const struct backup_listing *listing = &pruner->listing;
+	bool *expired = calloc(listing->count + 1, sizeof(*expired));
+
+	if (expired == NULL)
+		return backup_no_memory(pruner->error);
+	enum status status =
+		backup_deadline_plan(pruner->store, pruner->catalog, &pruner->writers, listing, expired, pruner->error);
+
+	for (size_t i = listing->count; status == STATUS_OK && i-- > 0;) {
+		const struct backup_manifest *manifest = &listing->manifests[i];
+		const bool own = in_scope(pruner, manifest->cluster);
+
+		if (!expired[i] || (own && is_doomed(pruner, manifest->id)))
+			continue;
+		assert(own || lineage_find(&pruner->writers.deadline->lineage, manifest->cluster) != NULL); /* BD1 */
+		status = own ? doom(pruner, manifest->id) : remove_manifest(pruner, manifest->cluster, manifest->id);
+	}
+	free(expired);
+	return status;
+}
+
+static enum status remove_manifests(struct pruner *pruner)
+{
 	for (size_t i = 0; i < pruner->doomed_count; i++) {
 		assert(reader_of(pruner, pruner->doomed[i]) == 0); /* RP6 */
-		if (gate && !gate->open) {
-			gate->refused = true;
-			return backup_fail(pruner->error, STATUS_CONFLICT,
-				"the prune lost contact with meta, so a restore may have started; run it again");
-		}
-		struct backup_name name = backup_name_manifest(pruner->writers.cluster, pruner->doomed[i]);
-		struct backup_label label = backup_label_of(pruner->writers.cluster, pruner->doomed[i]);
-		enum status status = pruner->writers.dry_run
-					     ? STATUS_OK
-					     : backup_store_remove(pruner->store, name.text, pruner->error);
+		const enum status status = remove_manifest(pruner, pruner->writers.cluster, pruner->doomed[i]);
 
 		if (status != STATUS_OK)
 			return status;
-		if (!ARRAY_APPEND(pruned->deleted, pruned->deleted_count, label))
-			return backup_no_memory(pruner->error);
-		pruned->objects++;
 	}
-	if (gate)
-		gate->passed = true;
-	if (pruner->doomed_count == 0 || pruner->writers.dry_run)
+	if (pruner->writers.gate && !pruner->writers.dry_run)
+		pruner->writers.gate->passed = true;
+	if (pruner->pruned->deleted_count == 0 || pruner->writers.dry_run)
 		return STATUS_OK;
 	/* A backup that built on one of them may have finished meanwhile; see check_parents_remain() in commit.c. */
 	backup_listing_clear(&pruner->listing);
@@ -274,6 +307,24 @@ static enum status collect(struct pruner *pruner, const uint8_t own_cluster[BACK
 	return status;
 }
 
+/* An ancestor without backups is taken to write nothing any more. */
+static enum status collect_ancestor(const struct pruner *own, const struct ancestor *ancestor)
+{
+	struct backup_pruned pruned = { 0 };
+	struct pruner pruner = *own;
+
+	pruner.pruned = &pruned;
+	pruner.doomed_count = 0;
+	enter_cluster(&pruner, ancestor->cluster, 0);
+	if (pruner.writers.id_next == 1)
+		pruner.writers.id_next = UINT64_MAX;
+	const enum status status = collect(&pruner, own->writers.cluster);
+
+	own->pruned->objects += pruned.objects;
+	own->pruned->bytes += pruned.bytes;
+	return status;
+}
+
 enum status backup_prune(struct backup_store *store, const struct backup_key *catalog,
 	const struct backup_prune *request, struct backup_pruned *pruned, struct backup_error *error)
 {
@@ -287,10 +338,15 @@ enum status backup_prune(struct backup_store *store, const struct backup_key *ca
 		status = check_undamaged(&pruner);
 	if (status == STATUS_OK)
 		status = request->label ? doom_by_label(&pruner) : doom_by_age(&pruner);
+	if (status == STATUS_OK && request->deadline)
+		status = apply_deadline(&pruner);
 	if (status == STATUS_OK)
 		status = remove_manifests(&pruner);
 	if (status == STATUS_OK)
 		status = collect(&pruner, request->cluster);
+	for (uint32_t i = 0; status == STATUS_OK && request->deadline && i < request->deadline->lineage.count; i++)
+		if (backup_deadline_collects(request, &pruner.listing, &request->deadline->lineage.at[i]))
+			status = collect_ancestor(&pruner, &request->deadline->lineage.at[i]);
 	/* E12: another cluster's versions do not tell whether its backups are older than an exclusion. */
 	if (status == STATUS_OK && !request->dry_run && pruned->foreign == 0)
 		status = exclusions_prune(store, &pruner.listing, request->now_us, error);

@@ -22,6 +22,7 @@ struct backup_prune_gate {
 	atomic_bool passed;  /* Set by the prune: it will delete no more manifests. */
 };
 
+struct backup_deadline;
 struct backup_prune {
 	/* Deletes this backup, which may be another cluster's. NULL: deletes this cluster's by age. */
 	const char *label;
@@ -40,7 +41,8 @@ struct backup_prune {
 	size_t policy_count;
 	struct backup_pin *pins; /* These backups stay, and so do those that they build on. */
 	size_t pin_count;
-	struct backup_prune_gate *gate; /* NULL: the cluster does not record restores. */
+	struct backup_prune_gate *gate;	  /* NULL: the cluster does not record restores. */
+	struct backup_deadline *deadline; /* Unless NULL, it also deletes what that requires. See deadline.h. */
 };
 
 struct backup_pruned {

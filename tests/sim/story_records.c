@@ -13,6 +13,7 @@
 #include "server/node/backup/records.h"
 #include "server/node/node_internal.h"
 #include "server/node/restore/records.h"
+#include "storage/backup/exclusion_merge.h"
 #include "storage/backup/object.h"
 #include "storage/backup/rules.h"
 #include "tests/sim/backups.h"
@@ -452,6 +453,88 @@ static void play(struct world *world)
 	backups_add_again(world, TARGET_EU);
 }
 
+/* --- a target with a deadline --- */
+
+enum { DEADLINE_S = 120 };
+
+static const struct backup_target *eu_target(const struct world *world)
+{
+	return backup_target_by_name(&world_newest_map(world)->backup, world->backups->targets[TARGET_EU].name);
+}
+
+static bool has_backup(struct world *world, uint64_t id)
+{
+	return backup_memory_find(&world->backups->targets[TARGET_EU].memory,
+		       backup_name_manifest(world_newest_map(world)->cluster, id).text) != NULL;
+}
+
+static void set_deadline(struct world *world)
+{
+	struct backup_change schedule = { .action = BACKUP_SET_SCHEDULE,
+		.set_schedule.schedule = { .every_s = DAY_S, .keep_s = 30 * DAY_S, .erase_within_s = DEADLINE_S } };
+	struct backup_change_bytes storage;
+	struct change change;
+
+	memcpy(schedule.set_schedule.name, eu_target(world)->name, sizeof(schedule.set_schedule.name));
+	backup_change_wrap(&schedule, &storage, &change);
+	change_map(world, change);
+	AWAIT(world, eu_target(world)->scheduled_us != 0 && world_newest_map(world)->backup.run.id == 0,
+		"the schedule");
+}
+
+/* Damages the chunks of every later full backup before the cluster can verify it. Returns whether meta has been told.
+ */
+static bool reports_despite_damage(struct world *world, uint64_t intact)
+{
+	const struct backup_memory *memory = &world->backups->targets[TARGET_EU].memory;
+	struct backup_parsed_name name;
+
+	for (size_t i = 0; i < memory->count; i++) {
+		backup_name_parse(memory->objects[i].name, &name);
+		if (name.kind == BACKUP_OBJECT_CHUNK && name.chunk.base > intact)
+			memset(memory->objects[i].content->data + memory->objects[i].content->size - 8, 0, 8);
+	}
+	return strstr(eu_target(world)->deadline.problem, "complete and verified") != NULL;
+}
+
+static void play_deadline(struct world *world)
+{
+	memset(&run, 0, sizeof(run));
+	bind_to(world, "first");
+	set_deadline(world);
+	const uint64_t first = backups_complete(world, true).id;
+
+	story_wait_ms(world, DEADLINE_S * 1000);
+	if (!has_backup(world, first))
+		world_fail(world, "a deadline deletes a backup although nothing was erased");
+	const uint64_t erased_ns = world->now_ns;
+
+	while (run.erased_count < ERASED_MAX - 2 && world->failure[0] == '\0')
+		erase_key(world);
+	resize_to(world, 2);
+	AWAIT(world, holdings_of(world, TARGET_EU).batches < EXCLUSION_MERGE_MIN, "a merge of the exclusions");
+	if (holdings_of(world, TARGET_EU).distinct != run.erased_count)
+		world_fail(world, "a merge has lost an exclusion");
+	while (has_backup(world, first) && world->now_ns < erased_ns + DEADLINE_S * SECOND_NS &&
+		world->failure[0] == '\0')
+		story_wait_ms(world, STEP_MS);
+	if (has_backup(world, first))
+		world_fail(world, "a backup outlasts the deadline: %s", eu_target(world)->deadline.problem);
+	story_wait_ms(world, DEADLINE_S * 1000);
+	if (eu_target(world)->deadline.problem[0] != '\0')
+		world_fail(world, "a deadline that was met has a problem: %s", eu_target(world)->deadline.problem);
+	const uint64_t second = backups_complete(world, false).id;
+
+	erase_key(world);
+	story_wait_ms(world, DEADLINE_S * 1000 / 3);
+	AWAIT(world, reports_despite_damage(world, second), "the report of a damaged backup");
+	if (!has_backup(world, second))
+		world_fail(world, "a damaged backup has replaced an intact one"); /* BD2 */
+	AWAIT(world, !has_backup(world, second) && eu_target(world)->deadline.problem[0] == '\0', "an intact backup");
+	erase_key(world); /* The damaged backups then go too, before the final check reads them. */
+	story_wait_ms(world, DEADLINE_S * 1000);
+}
+
 /* --- a policy that gets its shards late --- */
 
 enum { LATE_SHARDS = 3 };
@@ -798,7 +881,15 @@ static void lost_knobs(struct world_knobs *knobs)
 	knobs->heartbeat_us = 100000;
 }
 
+static void deadline_knobs(struct world_knobs *knobs)
+{
+	records_knobs(knobs);
+	knobs->clock_jumps = knobs->clock_steps = false;
+}
+
 static const struct scenario scenarios[] = {
+	{ "backup-deadline", "exclusions are merged, and a verified backup replaces those from before an erasure",
+		deadline_knobs, play_deadline },
 	{ "erasure-records", "records outlast their shards and policy, reach the target, and go when unneeded",
 		records_knobs, play },
 	{ "held-records", "meta holds records until their policy has shards, and every shard then gets them",

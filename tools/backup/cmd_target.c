@@ -94,7 +94,7 @@ static int forget_target(struct session *session)
 	const struct removed_targets *removed = &session->map->inventory->removed;
 
 	for (const struct removed_target *at = removed->at; at < removed->at + removed->count; at++) {
-		if (at->removed_us == 0 || strcmp(at->name, name) != 0)
+		if (!removed_target_is_remembered(at, session->map->feature_level) || strcmp(at->name, name) != 0)
 			continue;
 		memcpy(backup.forget_target.name, at->name, sizeof(at->name));
 		return backup_submit_and_report(session, &backup, "backup target forget", failure);
@@ -103,14 +103,18 @@ static int forget_target(struct session *session)
 		"the cluster keeps no erasure records for a removed target '%s'", name);
 }
 
-static void note_removed_targets(const struct removed_targets *removed)
+static void note_removed_targets(const struct cluster_map *map)
 {
+	const struct removed_targets *removed = &map->inventory->removed;
+
 	for (const struct removed_target *at = removed->at; at < removed->at + removed->count; at++)
-		if (at->removed_us != 0)
+		if (removed_target_is_remembered(at, map->feature_level))
 			fprintf(stderr,
-				"note: erasure records are kept for the removed target %s; once its backups are "
-				"destroyed, run `domctl backup target forget %s`\n",
-				at->name, at->name);
+				"note: %s the removed target %s; once its backups are destroyed, run `domctl backup "
+				"target "
+				"forget %s`\n",
+				at->removed_us != 0 ? "erasure records are kept for" : "receipts name", at->name,
+				at->name);
 }
 
 static void add_duration_column(json_t *item, const char *name, uint32_t seconds)
@@ -128,6 +132,7 @@ static int list_targets(struct session *session)
 		{ .title = "PLACE", .field = "place" }, { .title = "URL", .field = "url" },
 		{ .title = "EVERY", .field = "every" }, { .title = "FULL EVERY", .field = "full_every" },
 		{ .title = "KEEP", .field = "keep" }, { .title = "POLICIES", .field = "policies" },
+		{ .title = "ERASE WITHIN", .field = "erase_within", .wide = true },
 		{ .title = "READ-ONLY", .field = "read_only", .wide = true },
 		{ .title = "ARCHIVE", .field = "archive", .wide = true },
 		{ .title = "KEY", .field = "key_fingerprint", .wide = true }, { 0 } };
@@ -143,10 +148,11 @@ static int list_targets(struct session *session)
 			add_duration_column(json_array_get(items, i), "every", schedule->every_s);
 			add_duration_column(json_array_get(items, i), "full_every", schedule->full_every_s);
 			add_duration_column(json_array_get(items, i), "keep", schedule->keep_s);
+			add_duration_column(json_array_get(items, i), "erase_within", schedule->erase_within_s);
 		}
 		output_table(stdout, items, columns, session->invocation->output == OUTPUT_WIDE);
 		if (!session->invocation->quiet)
-			note_removed_targets(&session->map->inventory->removed);
+			note_removed_targets(session->map);
 	}
 	json_decref(items);
 	return EXIT_OK;
@@ -274,6 +280,11 @@ static int read_schedule(const struct invocation *invocation, struct backup_sche
 		retention_is_implausible(schedule->keep_s))
 		fputs("warning: this keeps backups for less than a day; " SHORT_RETENTION_FIX "\n", stderr);
 	if (code == EXIT_OK)
+		code = period_flag(invocation, "erase-within", &schedule->erase_within_s);
+	if (code == EXIT_OK && flag_given(invocation, "erase-within") && !invocation->quiet &&
+		retention_is_implausible(schedule->erase_within_s))
+		fputs("warning: this deletes backups within a day of an erasure; " SHORT_RETENTION_FIX "\n", stderr);
+	if (code == EXIT_OK)
 		code = backup_rate_flag(invocation, &schedule->rate);
 	if (code == EXIT_OK && schedule->every_s == 0 && schedule->full_every_s != 0 &&
 		flag_given(invocation, "full-every"))
@@ -293,17 +304,18 @@ int run_backup_schedule(const struct invocation *invocation)
 	if (!given)
 		return fail(invocation, "DOM-U003", "nothing to change",
 			"`domctl backup target list` shows the schedules",
-			"give --every, --full-every, --keep or --rate");
+			"give --every, --full-every, --keep, --erase-within or --rate");
 	int code = session_open_with_map(&session, invocation, AS_ADMIN);
 
 	if (code == EXIT_OK)
 		code = backup_find_target(&session, invocation->arguments[0], &target);
-	if (code == EXIT_OK)
-		code = read_schedule(invocation, &target.schedule);
 	if (code == EXIT_OK) {
-		const struct backup_change backup = backup_change_naming(BACKUP_SET_SCHEDULE, &target);
+		struct backup_change backup = backup_change_naming(BACKUP_SET_SCHEDULE, &target);
 
-		code = backup_submit_and_report(&session, &backup, "backup schedule", "the schedule was not changed");
+		code = read_schedule(invocation, &backup.set_schedule.schedule);
+		if (code == EXIT_OK)
+			code = backup_submit_and_report(
+				&session, &backup, "backup schedule", "the schedule was not changed");
 	}
 	session_close(&session);
 	return code;

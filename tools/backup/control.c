@@ -10,7 +10,11 @@
 struct backup_change backup_change_naming(enum backup_action action, const struct backup_target *target)
 {
 	assert(action == BACKUP_REMOVE_TARGET || action == BACKUP_SET_SCHEDULE || action == BACKUP_CREATE);
-	return backup_change_from_slots(action, &(struct backup_slots){ .target = *target });
+	struct backup_change change = backup_change_from_slots(action, &(struct backup_slots){ .target = *target });
+
+	if (action == BACKUP_SET_SCHEDULE)
+		change.set_schedule.clears_deadline = target->schedule.erase_within_s != 0;
+	return change;
 }
 
 int backup_submit(

@@ -56,6 +56,10 @@ static void print_target(const json_t *target, const char *cluster_id)
 	const json_t *ids = json_object_get(target, "ids");
 	const unsigned long long count = field_u64(target, "count");
 
+	if (json_is_true(json_object_get(target, "removed"))) {
+		printf("backup target %s: %s\n", field_text(target, "target"), field_text(target, "reason"));
+		return;
+	}
 	printf("backup target %s (%s): ", field_text(target, "target"), field_text(target, "place"));
 	fputs(json_is_true(json_object_get(target, "exclusion_stored")) ? "exclusion stored; "
 									: "exclusion NOT stored; ",

@@ -340,12 +340,6 @@ static int restore_signing(struct restore_plan *plan)
 
 /* --- schedules ---------------------------------------------------------------------------------------------- */
 
-static bool same_schedule(const struct backup_schedule *a, const struct backup_schedule *b)
-{
-	return a->every_s == b->every_s && a->full_every_s == b->full_every_s && a->keep_s == b->keep_s &&
-	       a->rate == b->rate;
-}
-
 /* The fingerprint identifies a store even under another name or URL. */
 static const struct backup_target *same_store(const struct backup_state *state, const struct backup_target *target)
 {
@@ -372,7 +366,7 @@ static const char *schedule_obstacle(const struct restore_plan *plan, const stru
 		flag_given(invocation, "target") || omissions_first_requested(plan->omissions) != NULL ||
 		(invocation->argument_count > 0 && plan->part_count < plan->rules->policy_count))
 		return "this restore is partial";
-	in_use = !same_schedule(&target->schedule, &(struct backup_schedule){ 0 });
+	in_use = !backup_schedule_equal(&target->schedule, &(struct backup_schedule){ 0 });
 	for (uint32_t i = 0; i < state->stream_count; i++)
 		in_use |= state->streams[i].target == target->id;
 	return in_use && !plan->settings->replaces ? "this cluster has its own backups or schedule there" : NULL;
@@ -389,8 +383,8 @@ int restore_apply_schedules(struct restore_plan *plan)
 		const char *obstacle = schedule_obstacle(plan, target);
 		struct change_answer answer;
 
-		if (same_schedule(&old->schedule, &(struct backup_schedule){ 0 }) ||
-			(target != NULL && same_schedule(&old->schedule, &target->schedule)))
+		if (backup_schedule_equal(&old->schedule, &(struct backup_schedule){ 0 }) ||
+			(target != NULL && backup_schedule_equal(&old->schedule, &target->schedule)))
 			continue;
 		if (obstacle != NULL) {
 			if (!plan->session.invocation->in_cluster_restore) /* That sets the remaining schedules. */

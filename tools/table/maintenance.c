@@ -26,6 +26,8 @@ FLAG(schedule_every, "every", 0, FLAG_TEXT, "DURATION|off", "interval between ba
 FLAG(schedule_full, "full-every", 0, FLAG_TEXT, "DURATION|off", "interval between full backups (default 7d)");
 FLAG(schedule_keep, "keep", 0, FLAG_TEXT, "DURATION|off",
 	"prune what restores of this period do not need (default off)");
+FLAG(schedule_erase, "erase-within", 0, FLAG_TEXT, "DURATION|off",
+	"delete backups that may hold erased data within this time, despite --keep (default off)");
 FLAG(restore_target, "target", 0, FLAG_TEXT, "NAME", "read only this target (default: all)");
 FLAG(restore_policy, "policy", 0, FLAG_TEXT, "POLICY", "restore only this policy; repeatable");
 FLAG(given_up_policy, "policy", 0, FLAG_TEXT, "POLICY", "stop waiting for a predecessor's policy to be restored");
@@ -150,7 +152,8 @@ static const struct command maintenance_commands[] = {
 		.detail = "A scheduled backup covers every policy that allows the target. The first one starts at\n"
 			  "once. Settings that are not given keep their values.",
 		.example = "domctl backup schedule eu --every 1h --full-every 7d --keep 30d",
-		.flags = FLAGS(&flag_schedule_every, &flag_schedule_full, &flag_schedule_keep, &flag_scan_rate),
+		.flags = FLAGS(&flag_schedule_every, &flag_schedule_full, &flag_schedule_keep, &flag_schedule_erase,
+			&flag_scan_rate),
 		.kind = "ChangeResult",
 		.mutates = true,
 		.run = run_backup_schedule },

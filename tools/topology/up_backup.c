@@ -126,12 +126,6 @@ int up_backup_check(struct up *up)
 
 /* --- comparing ------------------------------------------------------------------------------------------------ */
 
-static bool schedule_equal(const struct backup_schedule *a, const struct backup_schedule *b)
-{
-	return a->every_s == b->every_s && a->full_every_s == b->full_every_s && a->keep_s == b->keep_s &&
-	       a->rate == b->rate;
-}
-
 static const char *period_text(char text[UNITS_TEXT_MAX], uint32_t seconds)
 {
 	return seconds == 0 ? "off" : format_duration(text, UNITS_TEXT_MAX, (uint64_t)seconds * SECOND_US);
@@ -139,12 +133,15 @@ static const char *period_text(char text[UNITS_TEXT_MAX], uint32_t seconds)
 
 static const char *schedule_text(char text[REASON_SIZE], const struct backup_schedule *schedule)
 {
-	char every[UNITS_TEXT_MAX], full[UNITS_TEXT_MAX], keep[UNITS_TEXT_MAX], rate[UNITS_TEXT_MAX];
+	char every[UNITS_TEXT_MAX], full[UNITS_TEXT_MAX], keep[UNITS_TEXT_MAX], erase[UNITS_TEXT_MAX],
+		rate[UNITS_TEXT_MAX];
 
-	if (schedule_equal(schedule, &(struct backup_schedule){ 0 }))
+	if (backup_schedule_equal(schedule, &(struct backup_schedule){ 0 }))
 		return "none";
-	snprintf(text, REASON_SIZE, "every %s, full every %s, keep %s%s%s", period_text(every, schedule->every_s),
+	snprintf(text, REASON_SIZE, "every %s, full every %s, keep %s%s%s%s%s", period_text(every, schedule->every_s),
 		period_text(full, schedule->full_every_s), period_text(keep, schedule->keep_s),
+		schedule->erase_within_s != 0 ? ", erase within " : "",
+		schedule->erase_within_s != 0 ? period_text(erase, schedule->erase_within_s) : "",
 		schedule->rate != 0 ? ", rate " : "",
 		schedule->rate != 0 ? format_size(rate, sizeof(rate), schedule->rate) : "");
 	return text;
@@ -200,10 +197,11 @@ static void compare_target(struct up *up, const struct backup_target *wanted)
 	else if (active->archive != wanted->archive)
 		up_difference(
 			up, "backup target %s: archive %s", wanted->name, wanted->archive ? "off -> on" : "on -> off");
-	if (!schedule_equal(schedule, &wanted->schedule)) {
+	if (!backup_schedule_equal(schedule, &wanted->schedule)) {
 		up_difference(up, "schedule of %s: %s -> %s", wanted->name, schedule_text(before, schedule),
 			schedule_text(after, &wanted->schedule));
-		up->harmless_count += active != NULL && active->scheduled_us == 0 && schedule_equal(schedule, &none);
+		up->harmless_count +=
+			active != NULL && active->scheduled_us == 0 && backup_schedule_equal(schedule, &none);
 	}
 	if (policies_without_backup(up, wanted, ALL_POLICIES, ids).size > 0) {
 		up_difference(up, "backup target %s lacks the first backup of a policy", wanted->name);
@@ -392,7 +390,7 @@ int up_schedules_apply(struct up *up)
 	for (uint32_t i = 0; i < targets->count && up_continues_after_step(up, code); i++) {
 		const struct backup_target *wanted = &targets->at[i].target, *active = active_target(up, wanted);
 
-		if (active == NULL || schedule_equal(&active->schedule, &wanted->schedule))
+		if (active == NULL || backup_schedule_equal(&active->schedule, &wanted->schedule))
 			continue;
 		struct backup_change change = backup_change_naming(BACKUP_SET_SCHEDULE, active);
 

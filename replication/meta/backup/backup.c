@@ -380,6 +380,17 @@ static bool remove_target(struct cluster_map *map, const struct change *change,
 	return meta_backup_remove_target(map, name, change->dry_run, result);
 }
 
+/* BR1: its erasure records are gone, so receipts must count every earlier backup, as after a change of the rules. */
+static bool mark_lost_policy(struct cluster_map *map, const struct change *change,
+	const struct backup_mark_lost_policy *request, struct meta_result *result)
+{
+	if (!meta_inventory_mark_lost_policy(map, request, change->dry_run, result))
+		return false;
+	if (!change->dry_run)
+		meta_backup_renew_rules(map, change->now_us);
+	return true;
+}
+
 /* A replica of an older version cannot decode these, and all replicas must refuse alike. */
 static bool needs_inventory(const struct backup_change *backup)
 {
@@ -388,6 +399,13 @@ static bool needs_inventory(const struct backup_change *backup)
 	if (backup->action == BACKUP_ADD_TARGET)
 		return backup_identity_is_known(backup->add_target.identity);
 	return backup->action >= BACKUP_NOTE_IDENTITY;
+}
+
+static bool needs_deadlines(const struct backup_change *backup)
+{
+	if (backup->action == BACKUP_SET_SCHEDULE)
+		return backup->set_schedule.schedule.erase_within_s != 0 || backup->set_schedule.clears_deadline;
+	return backup->action == BACKUP_NOTE_DEADLINE || backup->action == BACKUP_NOTE_VERIFIED;
 }
 
 static bool apply_backup(
@@ -400,6 +418,9 @@ static bool apply_backup(
 		(needs_inventory(&backup) && !map_feature(map, FEATURE_INVENTORY)) ||
 		(backup.action == BACKUP_MARK_LOST_POLICY && !map_feature(map, FEATURE_UNFILLED)))
 		return refuse_malformed(result);
+	if (needs_deadlines(&backup) && !map_feature(map, FEATURE_BACKUP_DEADLINE))
+		return meta_refuse(result, STATUS_INVALID, 0, TEXTS("a target's erase_within requires feature level 5"),
+			TEXTS(META_FINALIZE_UPGRADE));
 	switch ((enum backup_action)backup.action) {
 	case BACKUP_ADD_TARGET:
 		return meta_backup_add_target(map, &backup.add_target, change->reserved_id, change->dry_run, result);
@@ -423,10 +444,14 @@ static bool apply_backup(
 		return meta_backup_note_search(map, &backup.note_search, change->dry_run, result);
 	case BACKUP_RELEASE_RECORDS:
 		return meta_removed_release_records(map, &backup.release_records, change->dry_run, result);
+	case BACKUP_NOTE_DEADLINE:
+		return meta_backup_note_deadline(map, &backup.note_deadline, change->dry_run, result);
+	case BACKUP_NOTE_VERIFIED:
+		return meta_backup_note_verified(map, &backup.note_verified, change->dry_run, result);
 	case BACKUP_GIVE_UP_POLICY:
 		return meta_inventory_give_up_policy(map, &backup.give_up_policy, change->dry_run, result);
 	case BACKUP_MARK_LOST_POLICY:
-		return meta_inventory_mark_lost_policy(map, &backup.mark_lost_policy, change->dry_run, result);
+		return mark_lost_policy(map, change, &backup.mark_lost_policy, result);
 	case BACKUP_EXPECT_RESTORE:
 	case BACKUP_BEGIN_DRILL:
 	case BACKUP_START_AFRESH:
@@ -609,6 +634,8 @@ static void assert_invariants(const struct cluster_map *map)
 		assert(stream->id == 0 || backup_target_complies(map, stream->policy, stream->target));
 		assert(stream->id == 0 ||
 			!policy_is_unfilled(map, map_policy_find(map, stream->policy)->name)); /* UF2 */
+		assert(stream->verified == 0 ||
+			backup_target_find(state, stream->target)->schedule.erase_within_s != 0);
 		assert(stream->role == BACKUP_ROLE_NONE || stream->id != 0);
 		assert(stream->role != BACKUP_ROLE_INCREMENTAL || stream->base != 0);
 		assert(stream->role != BACKUP_ROLE_INCREMENTAL || !stream->gap);

@@ -74,4 +74,11 @@ bool meta_backup_lists(struct bytes policies, uint64_t policy);
 /* Plans a backup of the running one's other policies. False if that would have no keys. */
 bool meta_backup_plan_rest(const struct cluster_map *map, struct bytes failed, struct backup_plan *plan);
 
+/* deadline.c */
+void meta_backup_set_deadline(struct backup_state *state, struct backup_target *target, uint32_t erase_within_s);
+bool meta_backup_note_deadline(
+	struct cluster_map *map, const struct backup_note_deadline *step, bool dry_run, struct meta_result *result);
+bool meta_backup_note_verified(
+	struct cluster_map *map, const struct backup_note_verified *step, bool dry_run, struct meta_result *result);
+
 #endif

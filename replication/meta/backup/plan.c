@@ -271,7 +271,8 @@ static bool needs_scan(const struct cluster_map *map, const struct backup_stream
 	const uint64_t base_us = backup_cut_us(stream->base_cut), now_us = state->run.started_us;
 	const uint64_t period_us = (uint64_t)backup_target_find(state, stream->target)->schedule.full_every_s * 1000000;
 
-	if (state->run.full || stream->id == 0 || stream->base == 0 || stream->gap)
+	if (state->run.full || stream->id == 0 || stream->gap ||
+		stream->base <= backup_target_find(state, stream->target)->deadline.stale_base)
 		return true;
 	return state->run.trigger == BACKUP_BY_SCHEDULE && period_us != 0 &&
 	       (base_us + period_us <= now_us ||

@@ -131,12 +131,13 @@ bool meta_removed_forget(
 	bool found = false;
 
 	for (struct removed_target *at = removed->at; at < removed->at + removed->count; at++) {
-		if (strcmp(at->name, request->name) != 0 || at->removed_us == 0)
+		if (strcmp(at->name, request->name) != 0 || !removed_target_is_remembered(at, map->feature_level))
 			continue;
 		found = true;
 		if (!dry_run) {
 			raise_to(&at->lost_us, at->removed_us);
 			at->removed_us = 0;
+			at->incomplete &= !map_feature(map, FEATURE_INHERITED_REMOVALS);
 		}
 	}
 	return found || meta_refuse(result, STATUS_NOT_FOUND, 0,
@@ -169,6 +170,8 @@ void meta_removed_adopt(struct cluster_map *map, const struct removed_targets *i
 
 		raise_to(&entry->lost_us, at->removed_us);
 		raise_to(&entry->lost_us, at->lost_us);
+		entry->incomplete |= map_feature(map, FEATURE_INHERITED_REMOVALS) &&
+				     removed_target_is_remembered(at, map->feature_level);
 	}
 }
 

@@ -299,7 +299,17 @@ bool meta_backup_set_schedule(
 
 	if (target == NULL || !meta_backup_check_writable(target, result))
 		return false;
-	if (!dry_run)
-		target->schedule = wanted->schedule;
+	const uint32_t erase_within_s = wanted->schedule.erase_within_s != 0 || wanted->clears_deadline
+						? wanted->schedule.erase_within_s
+						: target->schedule.erase_within_s;
+
+	if (erase_within_s != 0 && wanted->schedule.every_s == 0)
+		return meta_refuse(result, STATUS_INVALID, 0,
+			TEXTS("target ", target->name, " needs scheduled backups to meet its erase_within"),
+			TEXTS("give --every DURATION, or --erase-within off"));
+	if (dry_run)
+		return true;
+	target->schedule = wanted->schedule;
+	meta_backup_set_deadline(&map->backup, target, erase_within_s);
 	return true;
 }

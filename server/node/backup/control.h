@@ -65,6 +65,9 @@ void lost_searches_run(struct node *node);
 void lost_searches_close(struct backup_control *control);
 #define BACKUP_VERB_SEARCHED "backup.searched"
 #define BACKUP_VERB_RELEASE  "backup.release"
+#define BACKUP_VERB_DEADLINE                                                                                           \
+	"backup.deadline" /* The body is that of a BACKUP_NOTE_DEADLINE or BACKUP_NOTE_VERIFIED.                       \
+			   */
 
 void backup_control_metrics(const struct node *node, struct metrics *metrics);
 

@@ -23,6 +23,7 @@ enum {
 	NOTICE_ROUND_TRIPS = 3,
 	NOTICE_POLL_US = 1100000, /* Nodes outside meta ask for the map once per second. */
 	PRUNES_PER_RETENTION = 8,
+	PRUNES_PER_DEADLINE = 16,
 	PRUNE_PERIOD_MAX_S = 3600,
 };
 
@@ -193,6 +194,22 @@ void backup_release_received(struct node *node, uint64_t from, struct bytes body
 		propose(node, &step);
 }
 
+void backup_deadline_received(struct node *node, uint64_t from, struct bytes body)
+{
+	struct backup_change step;
+
+	if (!backup_change_unwrap(&(struct change){ .kind = CHANGE_BACKUP_STEP, .backup = body }, &step) ||
+		(step.action != BACKUP_NOTE_DEADLINE && step.action != BACKUP_NOTE_VERIFIED)) {
+		node_count_dropped(node);
+		return;
+	}
+	const uint64_t target =
+		step.action == BACKUP_NOTE_DEADLINE ? step.note_deadline.target : step.note_verified.target;
+
+	if (coordinator_of(node) != NULL && sender_uses_target(node_meta_map(node), from, target))
+		propose(node, &step);
+}
+
 static void ask_for_manifests(struct node *node, struct backup_coordination *coordination)
 {
 	const struct backup_state *state = &node_meta_map(node)->backup;
@@ -219,17 +236,28 @@ static void ask_for_manifests(struct node *node, struct backup_coordination *coo
 	}
 }
 
+/* 0 if the target is not pruned automatically. */
+static uint64_t prune_period_s(const struct backup_schedule *schedule)
+{
+	const uint64_t keep_s = schedule->keep_s / PRUNES_PER_RETENTION + 1;
+	const uint64_t deadline_s = schedule->erase_within_s / PRUNES_PER_DEADLINE + 1;
+	uint64_t period_s = PRUNE_PERIOD_MAX_S;
+
+	if (schedule->keep_s != 0 && keep_s < period_s)
+		period_s = keep_s;
+	if (schedule->erase_within_s != 0 && deadline_s < period_s)
+		period_s = deadline_s;
+	return schedule->keep_s != 0 || schedule->erase_within_s != 0 ? period_s : 0;
+}
+
 static void prune_when_due(struct node *node, struct backup_coordination *coordination)
 {
 	for (uint32_t i = 0; i < node_meta_map(node)->backup.target_count; i++) {
 		const struct backup_target *target = &node_meta_map(node)->backup.targets[i];
-		uint64_t period_s = target->schedule.keep_s / PRUNES_PER_RETENTION + 1;
-
-		if (period_s > PRUNE_PERIOD_MAX_S)
-			period_s = PRUNE_PERIOD_MAX_S;
+		const uint64_t period_s = prune_period_s(&target->schedule);
 		const uint64_t due_ns = coordination->pruned_ns[i] + period_s * 1000 * MS_NS;
 
-		if (target->schedule.keep_s == 0 || (coordination->pruned_ns[i] != 0 && node_now_ns(node) < due_ns))
+		if (period_s == 0 || (coordination->pruned_ns[i] != 0 && node_now_ns(node) < due_ns))
 			continue;
 		coordination->pruned_ns[i] = node_now_ns(node);
 		backup_retention_start(node, target);

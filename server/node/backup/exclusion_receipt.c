@@ -1,4 +1,6 @@
 /* See exclusions.h. */
+#include <stdio.h>
+
 #include "base/array.h"
 #include "policy/map/inventory.h"
 #include "policy/map/restore_table.h"
@@ -148,8 +150,29 @@ static const char *problem_of(const struct exclusion_doubts *doubts, const struc
 	return holders == NULL || holders->deleted ? doubts->deleted : NULL;
 }
 
+/* Returns whether the list is shorter than if the name had been erased just now. */
+static bool find_holders(struct node *node, const struct erase_request *request, const struct backup_target *listed,
+	uint64_t since_ns, uint64_t left_us, struct backup_holders *holders)
+{
+	const struct cluster_map *map = node_map_in_force(node);
+	const struct exclusion_target *state = exclusion_target_of(node, listed->id);
+	const uint64_t now_us = node_time(node).wall_us, polled_us = now_us - (node_now_ns(node) - since_ns) / 1000;
+	const uint64_t covered_us = backup_records_cover_from_us(&state->listing, map, listed, now_us);
+	const uint64_t erased_us = left_us > covered_us ? left_us : covered_us;
+	struct backup_holders earlier;
+
+	backup_holders_find(&state->listing, &state->leftovers, map, listed, request, polled_us, now_us, holders);
+	if (erased_us >= polled_us)
+		return false;
+	backup_holders_find(&state->listing, &state->leftovers, map, listed, request, erased_us, now_us, &earlier);
+	if (earlier.count >= holders->count)
+		return false;
+	*holders = earlier;
+	return true;
+}
+
 bool exclusion_request_report(struct node *node, const struct erase_request *request, uint64_t target,
-	uint64_t since_ns, const struct exclusion_doubts *doubts, struct packer *packer)
+	uint64_t since_ns, uint64_t left_us, const struct exclusion_doubts *doubts, struct packer *packer)
 {
 	const struct cluster_map *map = node_map_in_force(node);
 	const struct backup_target *listed = backup_target_find(&map->backup, target);
@@ -165,9 +188,7 @@ bool exclusion_request_report(struct node *node, const struct erase_request *req
 	if (listing == EXCLUSION_PENDING)
 		return false;
 	if (entry.listed) {
-		backup_holders_find(&state->listing, &state->leftovers, map, listed, request,
-			node_time(node).wall_us - (node_now_ns(node) - since_ns) / 1000, node_time(node).wall_us,
-			&holders);
+		entry.partial = find_holders(node, request, listed, since_ns, left_us, &holders);
 		entry.count = holders.count;
 		entry.until_us = holders.until_us;
 		for (uint32_t i = 0; i < erase_backups_named(&entry); i++)
@@ -238,5 +259,49 @@ void exclusion_request_report_absent(struct node *node, const struct erase_reque
 		if ((holders >> i & 1) != 0)
 			exclusion_report_lacking(
 				target->name, &target->place, problem != NULL ? problem : detached, packer);
+	}
+}
+
+static bool removed_may_hold(
+	const struct removed_target *target, const struct erase_request *request, const struct map_binding *binding)
+{
+	for (uint32_t i = 0; i < request->policy_count; i++)
+		if (removed_target_may_hold(target, request->policies[i].id))
+			return true;
+	return target->incomplete || (request->kind == ERASE_SUBJECT && binding != NULL &&
+					     removed_target_may_hold(target, binding->directory));
+}
+
+/* One that is attached again as read-only has an entry of its own. */
+static bool is_detached(const struct cluster_map *map, const struct removed_target *target)
+{
+	const struct backup_state *state = &map->backup;
+
+	for (const struct backup_target *at = state->targets; at < state->targets + state->target_count; at++)
+		if (removed_target_find(&map->inventory->removed, at->fingerprint, at->identity) == target)
+			return false;
+	return removed_target_is_remembered(target, map->feature_level);
+}
+
+/* A receipt has one entry for each name, and another target may have taken the removed one's. */
+void exclusion_request_report_removed(const struct node *node, const struct erase_request *request,
+	const struct map_binding *binding, bool marks, struct packer *packer)
+{
+	static const char removed[] = "it was removed, lacks the exclusion, and may hold the data; add it again, or "
+				      "destroy it and run `domctl backup target forget`";
+	const struct cluster_map *map = node_map_in_force(node);
+	const struct removed_targets *all = &map->inventory->removed;
+
+	for (const struct removed_target *at = all->at; at < all->at + all->count; at++) {
+		char name[ERASE_BACKUP_TEXT_MAX];
+
+		if (!is_detached(map, at) || !removed_may_hold(at, request, binding))
+			continue;
+		snprintf(name, sizeof(name), "%s (removed)", at->name);
+		erase_backups_encode(&(struct erase_backups){ .target = bytes_text(name),
+					     .excluded = true,
+					     .removed = marks,
+					     .problem = bytes_text(removed) },
+			packer);
 	}
 }

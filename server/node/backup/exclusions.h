@@ -117,12 +117,17 @@ struct exclusion_doubts {
 	const char *deleted; /* If it has backups of a policy that no longer exists. */
 	const char *strayed; /* If a lost map change may have put the name in its backups of another policy. */
 };
-/* Appends the target's entry of policy/erasure/backups.h. False if its listing is not there yet. */
+/* Appends the target's entry of policy/erasure/backups.h. False if its listing is not there yet. `left_us` is the Unix
+ * time by which the node's records show the subject's last erasure to have ended: 0 if they show none, and UINT64_MAX
+ * if they do not tell. */
 bool exclusion_request_report(struct node *node, const struct erase_request *request, uint64_t target,
-	uint64_t since_ns, const struct exclusion_doubts *doubts, struct packer *packer) MUST;
+	uint64_t since_ns, uint64_t left_us, const struct exclusion_doubts *doubts, struct packer *packer) MUST;
 /* Appends an entry for each target of a predecessor that is not attached, and may hold what the request erases. */
 void exclusion_request_report_absent(struct node *node, const struct erase_request *request,
 	const struct map_binding *binding, const char *problem, struct packer *packer); /* `problem` may be NULL. */
+/* The same for the targets that were removed and not forgotten. `marks` says that the client knows their flag. */
+void exclusion_request_report_removed(const struct node *node, const struct erase_request *request,
+	const struct map_binding *binding, bool marks, struct packer *packer);
 /* The entry of one target that lacks the exclusion, and was not listed. */
 void exclusion_report_lacking(
 	const char *target, const struct place *place, const char *problem, struct packer *packer);

@@ -470,6 +470,9 @@ static enum status prune(struct task_work *work, struct json_writer *json)
 	if (status == STATUS_OK)
 		status = backup_old_versions_prune(
 			work->access->store, &work->access->catalog, &work->prune, &old, &work->error);
+	if (status == STATUS_OK && work->prune.deadline != NULL)
+		status = backup_deadline_check_bucket(
+			work->access->store, &work->access->catalog, &work->prune, &work->error);
 	json_begin_array(json, "deleted");
 	for (size_t i = 0; i < pruned.deleted_count; i++)
 		json_write_string(json, NULL, pruned.deleted[i].text);
@@ -530,5 +533,6 @@ void task_work_clear(struct task_work *work)
 	free(work->prune.streams);
 	free(work->prune.policies);
 	free(work->prune.pins);
+	free(work->deadline.policies);
 	free(work->json);
 }

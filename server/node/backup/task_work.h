@@ -5,6 +5,7 @@
 #include "policy/backup/task.h"
 #include "server/node/backup/access.h"
 #include "server/node/backup/target_history.h"
+#include "storage/backup/deadline.h"
 #include "storage/backup/log_upkeep.h"
 
 struct task_work {
@@ -17,7 +18,8 @@ struct task_work {
 	bool encrypts;		       /* VERIFY: whether this node encrypts its files. */
 	struct backup_verification verification;
 	struct backup_prune prune;
-	uint64_t now_us; /* Unix time at its start. */
+	struct backup_deadline deadline; /* An automatic PRUNE of a target that has one. */
+	uint64_t now_us;		 /* Unix time at its start. */
 	struct backup_prune_gate gate;
 	struct log_retention logs; /* VERIFY, PRUNE. */
 

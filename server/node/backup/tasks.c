@@ -11,6 +11,7 @@
 #include "base/time_units.h"
 #include "policy/access/admin_rules.h"
 #include "server/node/backup/backup.h"
+#include "server/node/backup/deadline.h"
 #include "server/node/backup/restore_step.h"
 #include "server/node/backup/retention.h"
 #include "server/node/backup/targets.h"
@@ -21,9 +22,10 @@
 #include "server/node/services.h"
 #include "server/node/verbs.h"
 
-#define HOLD_NS	     SECOND_NS
-#define FORGET_NS    (15 * HOLD_NS)
-#define KEY_RETRY_NS (HOLD_NS / 10)
+#define HOLD_NS		SECOND_NS
+#define FORGET_NS	(15 * HOLD_NS)
+#define KEY_RETRY_NS	(HOLD_NS / 10)
+#define VERIFY_RETRY_NS (30 * SECOND_NS)
 /* How long a prune waits for its claim, and how long it uses the claim without contact with meta. */
 #define CLAIM_NS (RESTORE_SILENT_S / 2 * HOLD_NS)
 
@@ -37,7 +39,7 @@ enum task_state { TASK_AWAITS_KEY, TASK_AWAITS_CLAIM, TASK_RUNNING, TASK_ENDED }
 struct task {
 	struct node *node;
 	enum task_state state;
-	bool automatic; /* Started by the retention timer. */
+	bool automatic; /* Started by a timer. */
 	bool may_delegate;
 	bool held;     /* A request waits for its reply. */
 	bool answered; /* The result was sent. */
@@ -46,11 +48,13 @@ struct task {
 	uint64_t claim;	     /* Token of a prune's claim; 0 if it needs none, or none any more. */
 	uint64_t claim_ns;   /* When it began to wait for the claim; later, when the claim was last known to hold. */
 	uint64_t claimed_ns; /* When it last asked meta for the claim. */
+	uint64_t base;	     /* An automatic verification: the full backup that it reads. */
 	struct task_work work;
 };
 
 struct backup_tasks {
 	struct task *slots[TASKS_MAX];
+	uint64_t verify_ns; /* The earliest time of the next automatic verification. */
 };
 
 static void task_free(struct task **slot)
@@ -206,6 +210,11 @@ static enum status prepare_prune(struct task *task)
 
 	if (target->read_only)
 		return backup_fail(&work->error, STATUS_CONFLICT, "target %s was added with --read-only", target->name);
+	if (task->automatic && target->schedule.erase_within_s != 0 && !map->restores->is_drill) {
+		prune->deadline = &work->deadline;
+		if (!backup_deadline_init(prune->deadline, map, target))
+			return backup_no_memory(&work->error);
+	}
 	for (uint32_t i = 0; i < map->policy_count; i++)
 		if (backup_place_complies(map, &map->policies[i], &target->place))
 			memcpy(prune->policies[prune->policy_count++], map->policies[i].name, POLICY_NAME_MAX);
@@ -454,11 +463,39 @@ static void end_retention(const struct task *task)
 {
 	const struct task_work *work = &task->work;
 
-	if (work->status == STATUS_OK && work->pruned_objects > 0)
-		log_info("pruned a backup target", LOG_S("target", work->request.target), LOG_S("result", work->json));
-	else if (work->status != STATUS_OK && !(task->may_delegate && delegate_retention(task->node, work->request.id)))
+	if (work->status != STATUS_OK && task->may_delegate && delegate_retention(task->node, work->request.id))
+		return;
+	if (work->status != STATUS_OK)
 		log_warn("cannot prune a backup target", LOG_S("target", work->request.target),
 			LOG_S("error", work->error.text));
+	else if (work->pruned_objects > 0)
+		log_info("pruned a backup target", LOG_S("target", work->request.target), LOG_S("result", work->json));
+	backup_deadline_report_prune(task->node, work);
+}
+
+static void start_verification(struct node *node)
+{
+	struct backup_task request;
+	uint64_t base;
+
+	if (node_now_ns(node) < backup_tasks_state(node)->verify_ns ||
+		!backup_deadline_next_verification(node, &request, &base) || find_task(node, &request) != NULL)
+		return;
+	struct task *task = task_new(node, &request);
+
+	if (task == NULL)
+		return;
+	task->automatic = true;
+	task->base = base;
+	try_start(task, request.secrets);
+}
+
+/* Meta needs some time to record the result. */
+static void end_verification(const struct task *task)
+{
+	backup_tasks_state(task->node)->verify_ns =
+		node_now_ns(task->node) + (task->work.status == STATUS_OK ? HOLD_NS : VERIFY_RETRY_NS);
+	backup_deadline_report_verification(task->node, &task->work, task->base);
 }
 
 static void ask_for_claim(struct task *task)
@@ -512,11 +549,11 @@ static uint64_t step(struct task **slot)
 	if (task->claim != 0 && (task->state == TASK_RUNNING || !forgotten))
 		return now_ns + KEY_RETRY_NS;
 	if (task->state == TASK_RUNNING && (forgotten || task->automatic)) {
-		task->work.verification.stop = true;
+		task->work.verification.stop = forgotten;
 		return UINT64_MAX;
 	}
 	if (task->state == TASK_ENDED && task->automatic)
-		end_retention(task);
+		(task->work.request.kind == BACKUP_TASK_PRUNE ? end_retention : end_verification)(task);
 	if (forgotten || (task->state == TASK_ENDED && task->automatic)) {
 		task_free(slot);
 		return UINT64_MAX;
@@ -539,4 +576,5 @@ const struct service backup_tasks_service = {
 	.stage = SERVICE_ENGINES_OPEN,
 	.state_size = sizeof(struct backup_tasks),
 	.close = backup_tasks_close,
+	.tick = start_verification,
 };

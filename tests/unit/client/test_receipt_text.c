@@ -6,6 +6,7 @@
 
 #include <cmocka.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "client/erasure/receipt.h"
 
@@ -87,9 +88,46 @@ static void a_receipt_keeps_its_layout_and_escapes(void **state)
 	free(text);
 }
 
+/* Whether the receipt says that no backup holds the data, if the first node's partial list is empty. */
+static bool is_in_no_backup(bool second_confirms, struct erase_backups second)
+{
+	static struct receipt receipt = { .request = { .kind = ERASE_SUBJECT, .node_count = 2 } };
+	struct erase_backups entries[] = { { .listed = true, .partial = true }, second };
+	uint8_t encoded[2][128];
+
+	for (size_t i = 0; i < 2; i++) {
+		struct packer packer;
+
+		entries[i].target = bytes_text("t");
+		entries[i].excluded = true;
+		pack_init(&packer, encoded[i], sizeof(encoded[i]));
+		erase_backups_encode(&entries[i], &packer);
+		receipt.outcomes[i] = (struct erase_outcome){ .confirmed = i == 0 || second_confirms,
+			.confirmation.backups = pack_result(&packer) };
+	}
+	char *text = receipt_render(&receipt, bytes_text("evidence"));
+	const bool none = strstr(text, "\"count\": 0") != NULL;
+
+	free(text);
+	return none;
+}
+
+static void a_partial_list_counts_only_with_every_other(void **state)
+{
+	const struct erase_backups empty = { .listed = true, .partial = true };
+
+	(void)state;
+	assert_true(is_in_no_backup(true, empty));
+	assert_false(is_in_no_backup(false, empty));
+	assert_false(is_in_no_backup(true, (struct erase_backups){ .listed = false }));
+	assert_false(is_in_no_backup(
+		true, (struct erase_backups){ .listed = true, .count = 1, .labels = { bytes_text("x") } }));
+}
+
 int main(void)
 {
-	const struct CMUnitTest tests[] = { cmocka_unit_test(a_receipt_keeps_its_layout_and_escapes) };
+	const struct CMUnitTest tests[] = { cmocka_unit_test(a_receipt_keeps_its_layout_and_escapes),
+		cmocka_unit_test(a_partial_list_counts_only_with_every_other) };
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -78,7 +78,7 @@ const struct golden_recording golden_recordings[] = {
 	}
 #define TARGET                                                                                                         \
 	.id = 71, .name = "t", .url = "file:///t", .place = { "eu" }, .fingerprint = "print", .archive = true,         \
-	.revision = 72, .schedule = { 73, 74, 75, 76 }, .scheduled_us = 77, .history = "history"
+	.revision = 72, .schedule = { 73, 74, 75, 76, 0 }, .scheduled_us = 77, .history = "history"
 #define LINEAGE                                                                                                        \
 	{                                                                                                              \
 		2,                                                                                                     \
@@ -270,7 +270,7 @@ static void fill_later_levels(struct cluster_map *map)
 	SET(map->controller, { true, false, 2, 1, 1, 13, { { 14, 16 }, { 15, 17 } }, { { 18, 19 } }, { DECISION } });
 	FILL(map->backup.targets, map->backup.target_count, { TARGET, .read_only = true });
 	FILL(map->backup.streams, map->backup.stream_count,
-		{ 20, 71, 22, BACKUP_ROLE_FULL, true, 23, 24, 25, 26, 27, 28 }, { .policy = 21, .target = 71 });
+		{ 20, 71, 22, BACKUP_ROLE_FULL, true, 23, 24, 25, 26, 27, 28, 0 }, { .policy = 21, .target = 71 });
 	FILL(map->backup.results, map->backup.result_count,
 		{ 29, BACKUP_CANCELLED, BACKUP_BY_OPERATOR, 30, 31, 32, 33, 34, 35, "cause" });
 	SET(map->backup.run, { 1, BACKUP_COMMIT, BACKUP_BY_SCHEDULE, true, 36, false, 37, 38, 39, 40, 41, 42 });
@@ -426,6 +426,10 @@ static void test_map_with_finalization(void **state)
 	map->feature_level = FEATURE_FINALIZATION_STEPS;
 	SET(map->finalization, { FINALIZATION_TARGET_ERASURES, 11 });
 	golden_check("map-with-finalization", &map_block_format, &block, false);
+	FILL(map->backup.targets, map->backup.target_count,
+		{ .id = 12, .name = "t", .schedule.erase_within_s = 13, .deadline = { 14, "why" } });
+	FILL(map->backup.streams, map->backup.stream_count, { .policy = 15, .target = 12, .verified = 16 });
+	golden_check("map-with-backup-deadline", &map_block_format, &block, false);
 }
 
 /* --- changes ------------------------------------------------------------------------------------------------ */
@@ -613,7 +617,7 @@ static void test_backup_actions(void **state)
 			.resend_records = true });
 	GOLDEN("action-remove-target", backup_change, .action = BACKUP_REMOVE_TARGET, .remove_target = { .name = "t" });
 	GOLDEN("action-set-schedule", backup_change, .action = BACKUP_SET_SCHEDULE,
-		.set_schedule = { .name = "t", .schedule = { 11, 12, 13, 14 } });
+		.set_schedule = { .name = "t", .schedule = { 11, 12, 13, 14, 0 } });
 	GOLDEN("action-create", backup_change, .action = BACKUP_CREATE,
 		.create = { .name = "t", .policies = SLICE("12345678"), .full = true, .rate = 11 });
 	GOLDEN("action-cancel", backup_change, .action = BACKUP_CANCEL, .cancel = { .run = 11 });
@@ -666,7 +670,7 @@ static void test_backup_records(void **state)
 			.history = "history",
 			.ownership_digest = 72 },
 		.unused = { .full = true,
-			.target = { .id = 71, .schedule = { 73, 74, 75, 76 }, .scheduled_us = 77 },
+			.target = { .id = 71, .schedule = { 73, 74, 75, 76, 0 }, .scheduled_us = 77 },
 			.policies = SLICE("12345678"),
 			.rate = 11,
 			.run = 12,
@@ -681,6 +685,11 @@ static void test_backup_records(void **state)
 	GOLDEN("note-identity", backup_change, .action = BACKUP_NOTE_IDENTITY, .note_identity.identity = "identity");
 	GOLDEN("release-records", backup_change, .action = BACKUP_RELEASE_RECORDS,
 		.release_records = { .target = 1, .version = 2 });
+	GOLDEN("set-deadline", backup_change, .action = BACKUP_SET_SCHEDULE,
+		.set_schedule = { .name = "t", .schedule = { 11, 12, 13, 14, 15 } });
+	GOLDEN("note-deadline", backup_change, .action = BACKUP_NOTE_DEADLINE,
+		.note_deadline = { 11, 12, true, "why" });
+	GOLDEN("note-verified", backup_change, .action = BACKUP_NOTE_VERIFIED, .note_verified = { 11, 12, 13, true });
 	GOLDEN("note-search", backup_change, .action = BACKUP_NOTE_SEARCH,
 		.note_search = { .history = "history", .began_epoch = 11 });
 	GOLDEN("give-up-policy", backup_change, .action = BACKUP_GIVE_UP_POLICY, .give_up_policy.name = "p");
@@ -787,8 +796,8 @@ static void test_erasure_records(void **state)
 	GOLDEN("erase-answer-feeds", erase_answer, .evidence = true, .outcome.confirmed = true,
 		.outcome.confirmation.feeds = SLICE("\13\0\0\0\0\0\0\0\1\0\0\0f\1\14\0\0\0\0\0\0\0"));
 	GOLDEN("erase-answer-level-2", erase_answer, .awaits_targets = true, .outcome.reason = SLICE("reason"));
-	GOLDEN("erase-backups", erase_backups, SLICE("t"), SLICE("eu"), false, true, SLICE("problem"), 11, 12, 2,
-		{ SLICE("a"), SLICE("b") });
+	GOLDEN("erase-backups", erase_backups, SLICE("t"), SLICE("eu"), false, true, .problem = SLICE("problem"), 11,
+		12, 2, { SLICE("a"), SLICE("b") });
 }
 
 static void test_log_records(void **state)

@@ -191,6 +191,43 @@ static void test_a_failure_keeps_earlier_backups(void **state)
 	free(map);
 }
 
+static void test_a_deadline_outlasts_an_old_client_and_replaces_a_damaged_base(void **state)
+{
+	(void)state;
+	struct cluster_map *map = targeted();
+	struct backup_change schedule = naming(BACKUP_SET_SCHEDULE, "eu");
+	const struct backup_target *target = backup_target_by_name(&map->backup, "eu");
+
+	schedule.set_schedule.schedule.erase_within_s = 600;
+	assert_int_equal(submit(map, schedule).status, STATUS_INVALID);
+	schedule.set_schedule.schedule.every_s = 60;
+	map->feature_level = FEATURE_BACKUP_DEADLINE - 1;
+	assert_int_equal(submit(map, schedule).status, STATUS_INVALID);
+	map->feature_level = FEATURE_BACKUP_DEADLINE;
+	assert_int_equal(submit(map, schedule).status, STATUS_OK);
+	schedule.set_schedule.schedule.erase_within_s = 0;
+	assert_int_equal(submit(map, schedule).status, STATUS_OK);
+	assert_int_equal(target->schedule.erase_within_s, 600);
+	const struct backup_stream *stream = NULL;
+
+	for (unsigned damaged = 2; damaged-- > 0;) {
+		create(map, "eu");
+		stream = backup_stream_find(&map->backup, map_policy_by_name(map, "eu")->id, target->id);
+		assert_int_equal(stream->role, BACKUP_ROLE_FULL);
+		complete(map);
+		const struct backup_change read = { .action = BACKUP_NOTE_VERIFIED,
+			.note_verified = { target->id, stream->policy, stream->base, damaged != 0 } };
+
+		assert_int_equal(submit(map, read).status, STATUS_OK);
+		assert_int_equal(submit(map, read).status, STATUS_CONFLICT);
+		assert_int_equal(stream->verified, damaged ? 0 : stream->base);
+	}
+	schedule.set_schedule.clears_deadline = true;
+	assert_int_equal(submit(map, schedule).status, STATUS_OK);
+	assert_true(target->schedule.erase_within_s == 0 && target->deadline.stale_base == 0 && stream->verified == 0);
+	free(map);
+}
+
 static void test_the_summary_forgets_a_superseded_failure(void **state)
 {
 	(void)state;
@@ -625,6 +662,7 @@ int main(void)
 		cmocka_unit_test(test_a_policy_without_a_target_is_named),
 		cmocka_unit_test(test_full_then_incremental_across_targets),
 		cmocka_unit_test(test_a_failure_keeps_earlier_backups),
+		cmocka_unit_test(test_a_deadline_outlasts_an_old_client_and_replaces_a_damaged_base),
 		cmocka_unit_test(test_the_summary_forgets_a_superseded_failure),
 		cmocka_unit_test(test_archiving_stops_without_a_base_or_when_off),
 		cmocka_unit_test(test_tightening_stops_the_stream),

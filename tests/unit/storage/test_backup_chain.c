@@ -11,7 +11,8 @@
 #include "policy/erasure/lost_changes.h"
 #include "storage/backup/clock_marks.h"
 #include "storage/backup/commit.h"
-#include "storage/backup/exclusion.h"
+#include "storage/backup/deadline.h"
+#include "storage/backup/exclusion_merge.h"
 #include "storage/backup/holders.h"
 #include "storage/backup/identity.h"
 #include "storage/backup/merge.h"
@@ -918,6 +919,148 @@ static void test_another_clusters_backup_keeps_every_exclusion(void **state)
 	assert_false(exists(batch));
 }
 
+static void exclude_as(uint8_t cluster, unsigned at)
+{
+	struct exclusion item = { .kind = EXCLUSION_KEY, .version = VERSION(at) };
+	struct exclusion_batch batch = { .items = &item, .count = 1, .names_cluster = true, .cluster = { cluster } };
+
+	assert_int_equal(
+		exclusion_batch_put(store, &catalog, (struct backup_salt[]){ salt, salt }, &batch, &error), STATUS_OK);
+}
+
+static void test_old_versions_of_merged_exclusions_go(void **state)
+{
+	bool changed;
+
+	(void)state;
+	prune_with_versions(0);
+	for (unsigned i = 0; i < EXCLUSION_MERGE_MIN; i++)
+		exclude_as(0xaa, 50 + i);
+	assert_int_equal(exclusions_merge(store, &catalog, &salt, VERSION(60), &changed, &error), STATUS_OK);
+	assert_int_equal(prune_old_versions(false), STATUS_OK);
+	assert_int_equal(versioned_count("exclusions/"), 1);
+}
+
+/* --- a deadline of 80 s --- */
+
+static struct deadline_policy eu;
+static struct backup_deadline deadline;
+static struct ancestor parent;
+
+static int set_up_deadline(void **state)
+{
+	eu = (struct deadline_policy){ "eu", .is_taken = true };
+	parent = (struct ancestor){ { 0xbb }, .restored_us = US(50), .version = 1, .inventoried = 1 };
+	return set_up(state);
+}
+
+static void prune_by_deadline(unsigned now, struct backup_pin *pin)
+{
+	const struct backup_prune request = {
+		.cluster = { 0xaa }, .now_us = US(now), .pins = pin, .pin_count = pin != NULL, .deadline = &deadline
+	};
+
+	deadline = (struct backup_deadline){ 80, { 1, { parent } }, &eu, 1, .needs_full = false };
+	assert_int_equal(prune(request), STATUS_OK);
+	assert_int_equal(backup_deadline_check_bucket(store, &catalog, &request, &error), STATUS_OK);
+}
+
+static void assert_problem(const char *words)
+{
+	if (!strstr(deadline.problem.text, words))
+		fail_msg("the problem is '%s'", deadline.problem.text);
+}
+
+static void test_a_deadline_replaces_the_backups_from_before_an_erasure(void **state)
+{
+	(void)state;
+	back_up(10, 0);
+	back_up(20, 10);
+	eu.base = eu.verified = 10;
+	exclude_as(0xdd, 25); /* A drill. */
+	prune_by_deadline(500, NULL);
+	assert_true(pruned.objects == 0 && !deadline.needs_full && deadline.problem.text[0] == '\0');
+	exclude_as(0xaa, 30);
+	prune_by_deadline(69, NULL);
+	assert_false(deadline.needs_full);
+	prune_by_deadline(70, NULL);
+	assert_true(deadline.needs_full && deadline.stale_base == 10 && deadline.problem.text[0] == '\0');
+	back_up(80, 0);
+	eu.base = 80;
+	prune_by_deadline(90, NULL);
+	assert_true(pruned.objects == 0 && !deadline.needs_full);
+	assert_problem("complete and verified");
+	eu.verified = 80;
+	prune_by_deadline(89, NULL);
+	assert_int_equal(pruned.objects, 0);
+	prune_by_deadline(90, &(struct backup_pin){ { 0xaa }, 20, 7 });
+	assert_true(has_backup(20));
+	assert_problem("restore 7");
+	prune_by_deadline(110, NULL);
+	assert_string_equal(deadline.problem.text, "");
+	assert_string_equal(holders_at(30), "");
+	assert_true(has_backup(80) && verify() == 0);
+}
+
+static void test_a_deadline_keeps_the_only_backup_of_a_policy(void **state)
+{
+	(void)state;
+	back_up(10, 0);
+	exclude_as(0xaa, 30);
+	eu.is_taken = false;
+	prune_by_deadline(200, NULL);
+	assert_true(has_backup(10) && !deadline.needs_full);
+	assert_problem("has no later one");
+	eu.elsewhere_cut = VERSION(40);
+	prune_by_deadline(200, NULL);
+	assert_int_equal(pruned.deleted_count, 1);
+}
+
+static void test_a_deadline_prunes_ancestors_but_no_stranger(void **state)
+{
+	(void)state;
+	stream.cluster[0] = 0xcc;
+	back_up(10, 0);
+	stream.cluster[0] = 0xbb;
+	back_up(40, 0);
+	const struct backup_name unfinished = chunk(45, ALL, 44, START, 1);
+
+	stream.cluster[0] = 0xaa;
+	exclude_as(0xaa, 20); /* The parent's clock was ahead. */
+	back_up(80, 0);
+	eu.base = eu.verified = 80;
+	eu.is_missing = true;
+	prune_by_deadline(200, NULL);
+	assert_int_equal(pruned.foreign, 2);
+	eu.is_missing = false;
+	parent.restored_us = US(39); /* It is still running. */
+	prune_by_deadline(200, NULL);
+	assert_true(pruned.foreign == 2 && exists(unfinished));
+	parent.restored_us = US(50);
+	prune_by_deadline(200, NULL);
+	assert_problem("cc000000-10 is of an unrelated cluster");
+	assert_string_equal(holders_at(20), "cc000000-10 ");
+	assert_int_equal(verify(), 0);
+}
+
+static void test_a_deadline_names_what_the_bucket_keeps(void **state)
+{
+	(void)state;
+	prune_with_versions(US(5000));
+	eu.base = eu.verified = 40;
+	exclude_as(0xaa, 22);
+	prune_by_deadline(101, NULL);
+	assert_string_equal(deadline.problem.text, "");
+	prune_by_deadline(102, NULL);
+	assert_problem("Object Lock keeps old versions");
+	versioned.bucket.lock_days = 1;
+	prune_by_deadline(30, NULL);
+	assert_problem("for 1 day;");
+	versioned.bucket.may_delete = false;
+	prune_by_deadline(30, NULL);
+	assert_problem("s3:DeleteObjectVersion");
+}
+
 static enum status fail_nth(void *arg, enum backup_call call, const char *name)
 {
 	(void)call;
@@ -1192,6 +1335,15 @@ int main(void)
 		TEST(test_prune_by_id),
 		TEST(test_other_clusters_go_only_by_id),
 		TEST(test_another_clusters_backup_keeps_every_exclusion),
+		TEST(test_old_versions_of_merged_exclusions_go),
+		cmocka_unit_test_setup_teardown(
+			test_a_deadline_replaces_the_backups_from_before_an_erasure, set_up_deadline, tear_down),
+		cmocka_unit_test_setup_teardown(
+			test_a_deadline_keeps_the_only_backup_of_a_policy, set_up_deadline, tear_down),
+		cmocka_unit_test_setup_teardown(
+			test_a_deadline_prunes_ancestors_but_no_stranger, set_up_deadline, tear_down),
+		cmocka_unit_test_setup_teardown(
+			test_a_deadline_names_what_the_bucket_keeps, set_up_deadline, tear_down),
 		TEST(test_a_failure_at_any_call_leaves_sound_backups),
 		TEST(test_full_target_gets_no_manifest),
 		TEST(test_a_prune_deletes_only_its_own_old_versions),

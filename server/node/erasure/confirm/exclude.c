@@ -423,6 +423,47 @@ static bool may_have_unplaced(const struct cluster_map *map, const struct erase_
 	return false;
 }
 
+/* BR1: `left_us` of exclusion_request_report(). A job's record is dated when the job begins, and that of the subject's
+ * first poll shows when it had ended. A key leaves no record when it is deleted. */
+static uint64_t subject_left_us(const struct node *node, const struct erase_poll *poll)
+{
+	const struct cluster_map *map = node_map_in_force(node);
+	uint64_t left_us = 0;
+
+	if (!poll->query.level5 || poll->request.kind != ERASE_SUBJECT || poll->recovered ||
+		lost_changes_concern(map, &poll->request))
+		return UINT64_MAX;
+	for (uint32_t i = 0; i < poll->request.policy_count; i++) {
+		const struct policy *policy = map_policy_find(map, poll->request.policies[i].id);
+
+		if (policy == NULL || policy_lacks_shards(map, policy))
+			return UINT64_MAX;
+	}
+	for (size_t i = 0; i < node_hosted_slots(node); i++) {
+		const struct hosted *hosted = node_hosted_at(node, i);
+		struct record_found job, first;
+
+		if (!takes_record(node, poll, hosted))
+			continue;
+		const enum status status =
+			driver_rows_whole(hosted->driver)
+				? driver_record_find(hosted->driver,
+					  record_id_of_subject(poll->query.subject, SUBJECT_ROW_ERASED), &job)
+				: STATUS_BUSY;
+
+		if (status == STATUS_NOT_FOUND)
+			continue;
+		if (status != STATUS_OK ||
+			driver_record_find(hosted->driver, record_id_of_subject(poll->query.subject, 0), &first) !=
+				STATUS_OK ||
+			first.version < job.version)
+			return UINT64_MAX;
+		if (backup_cut_us(first.version) > left_us)
+			left_us = backup_cut_us(first.version);
+	}
+	return left_us;
+}
+
 /* A target that fails does not hold up the confirmation, which then says so. */
 void erase_exclude_report(struct node *node, struct erase_poll *poll)
 {
@@ -456,13 +497,17 @@ void erase_exclude_report(struct node *node, struct erase_poll *poll)
 		if (at->read_only || stored == EXCLUSION_FAILED)
 			doubts.always = at->read_only ? read_only : target->error.text;
 		poll->answer.awaits_targets |= stored != EXCLUSION_DONE;
-		if (stored == EXCLUSION_PENDING || (erased && !exclusion_request_report(node, &poll->request, at->id,
-								      poll->answer.start.ns, &doubts, &packer)))
+		if (stored == EXCLUSION_PENDING ||
+			(erased && !exclusion_request_report(node, &poll->request, at->id, poll->answer.start.ns,
+					   subject_left_us(node, poll), &doubts, &packer)))
 			erase_poll_wait(poll, "it is waiting for backup target ", 0, at->name);
 	}
 	if (erased)
 		exclusion_request_report_absent(node, &poll->request, erase_query_binding(map, &poll->query),
 			unplaced != NULL ? waiting : NULL, &packer);
+	if (erased)
+		exclusion_request_report_removed(
+			node, &poll->request, erase_query_binding(map, &poll->query), poll->query.level5, &packer);
 	assert(!packer.overflow);
 	poll->answer.outcome.confirmation.backups = pack_result(&packer);
 }

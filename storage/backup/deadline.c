@@ -1,0 +1,336 @@
+/* See deadline.h. An exclusion does not tell which backups have its name, so it counts for all policies. */
+#include "storage/backup/deadline.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "base/time_units.h"
+#include "policy/map/inventory.h"
+#include "policy/map/reach.h"
+#include "storage/backup/archive.h"
+#include "storage/backup/exclusion_index.h"
+#include "storage/backup/exclusion_reader.h"
+#include "storage/backup/holders.h"
+
+/* A subject's exclusion is dated when its erasure begins, so a scan that begins this soon after may still meet keys. */
+enum { MARGIN_DIVISOR = 8, MARGIN_MAX_S = 3600 };
+
+#define NOTE(deadline, ...)                                                                                            \
+	((deadline)->problem.text[0] == '\0' ? (void)backup_fail(&(deadline)->problem, STATUS_CONFLICT, __VA_ARGS__)   \
+					     : (void)0)
+
+/* --- the map ------------------------------------------------------------------------------------------------ */
+
+static struct deadline_policy policy_of(
+	const struct cluster_map *map, const struct backup_target *target, const struct policy *policy)
+{
+	struct deadline_policy result = { .is_taken = backup_target_takes(map, policy, target) };
+	uint32_t count;
+	const struct backup_stream *streams = backup_streams_of(&map->backup, policy->id, &count);
+
+	memcpy(result.name, policy->name, sizeof(result.name));
+	result.is_missing = inventory_policy_is_unrestored(map, policy->name) || policy_lacks_shards(map, policy);
+	for (const struct backup_stream *at = streams; at < streams + count; at++) {
+		if (at->target == target->id) {
+			result.base = at->base;
+			result.verified = at->verified;
+		} else if (at->last_cut > result.elsewhere_cut) {
+			result.elsewhere_cut = at->last_cut;
+		}
+	}
+	if (result.base <= target->deadline.stale_base)
+		result.base = 0;
+	return result;
+}
+
+bool backup_deadline_init(
+	struct backup_deadline *deadline, const struct cluster_map *map, const struct backup_target *target)
+{
+	const struct inventory *inventory = map->inventory;
+
+	*deadline = (struct backup_deadline){ .within_s = target->schedule.erase_within_s,
+		.lineage = map->lineage,
+		.policies = calloc(map->policy_count + inventory->policy_count + 1, sizeof(*deadline->policies)) };
+	if (deadline->policies == NULL)
+		return false;
+	for (uint32_t i = 0; i < map->policy_count; i++)
+		deadline->policies[deadline->policy_count++] = policy_of(map, target, &map->policies[i]);
+	for (uint32_t i = 0; i < inventory->policy_count; i++) {
+		struct deadline_policy *missing = &deadline->policies[deadline->policy_count];
+
+		if (!inventory->policies[i].unrestored)
+			continue;
+		memcpy(missing->name, inventory->policies[i].name, sizeof(missing->name));
+		missing->is_missing = true;
+		deadline->policy_count++;
+	}
+	return true;
+}
+
+/* NULL if it was deleted or given up. */
+static const struct deadline_policy *find_policy(const struct backup_deadline *deadline, const char *name)
+{
+	for (size_t i = 0; i < deadline->policy_count; i++)
+		if (strcmp(deadline->policies[i].name, name) == 0)
+			return &deadline->policies[i];
+	return NULL;
+}
+
+static bool is_own(const struct backup_prune *request, const uint8_t *cluster)
+{
+	return memcmp(cluster, request->cluster, BACKUP_CLUSTER_SIZE) == 0;
+}
+
+/* --- erasures ----------------------------------------------------------------------------------------------- */
+
+static void add_erasure(const struct backup_prune *request, uint64_t version, bool own)
+{
+	static const unsigned quarters[DEADLINE_STAGES] = { 0, 2, 3, 4 };
+	struct backup_deadline *deadline = request->deadline;
+
+	for (unsigned stage = 0; stage < DEADLINE_STAGES; stage++) {
+		struct deadline_cutoff *cutoff = &deadline->cutoffs[stage];
+
+		if (backup_version_us(version) + deadline->within_s * SECOND_US / 4 * quarters[stage] > request->now_us)
+			return;
+		cutoff->version = version > cutoff->version ? version : cutoff->version;
+		cutoff->has_own |= own;
+	}
+}
+
+/* Of a batch that cannot be read, only the last erasure is known. A drill's erasures do not count. */
+static enum status add_batch(
+	void *arg, struct exclusion_object object, enum status status, struct exclusion_batch *batch)
+{
+	const struct backup_prune *request = arg;
+
+	if (status != STATUS_OK) {
+		add_erasure(request, object.version, false);
+		return STATUS_OK;
+	}
+	const bool own = batch->names_cluster && is_own(request, batch->cluster);
+
+	if (own || !batch->names_cluster || lineage_find(&request->deadline->lineage, batch->cluster) != NULL)
+		for (uint32_t i = 0; i < batch->count; i++)
+			add_erasure(request, batch->items[i].version, own);
+	return STATUS_OK;
+}
+
+static enum status find_cutoffs(struct backup_store *store, const struct backup_key *catalog,
+	const struct backup_prune *request, struct backup_error *error)
+{
+	struct exclusion_index batches = { 0 };
+	enum status status = exclusion_index_list(store, catalog, &batches, error);
+
+	if (status == STATUS_OK)
+		status = exclusion_batches_read(
+			store, catalog, batches.objects, batches.count, add_batch, (void *)request, error);
+	free(batches.objects);
+	return status;
+}
+
+/* Whether what a cluster stored from version `start` on may have the bytes of an erasure in that stage. E12: another
+ * cluster's versions cannot be compared with this one's. */
+static bool precedes(
+	const struct backup_prune *request, const uint8_t *cluster, uint64_t start, enum deadline_stage stage)
+{
+	const struct deadline_cutoff *cutoff = &request->deadline->cutoffs[stage];
+	const uint64_t share_us = request->deadline->within_s * SECOND_US / MARGIN_DIVISOR;
+	const uint64_t margin_us = share_us < MARGIN_MAX_S * SECOND_US ? share_us : MARGIN_MAX_S * SECOND_US;
+
+	if (cutoff->has_own && !is_own(request, cluster))
+		return true;
+	return cutoff->version != 0 && backup_version_us(start) < backup_version_us(cutoff->version) + margin_us;
+}
+
+static bool manifest_precedes(
+	const struct backup_prune *request, const struct backup_manifest *manifest, enum deadline_stage stage)
+{
+	for (uint32_t i = 0; i < manifest->policy_count; i++)
+		if (precedes(request, manifest->cluster, backup_base_start(&manifest->policies[i]), stage))
+			return true;
+	return false;
+}
+
+/* --- backups ------------------------------------------------------------------------------------------------ */
+
+/* Whether a backup that began after the erasures in that stage has the policy, with that base. */
+static bool has_clean_backup(const struct backup_prune *request, const struct backup_listing *listing,
+	const char *policy, uint64_t base, enum deadline_stage stage)
+{
+	for (size_t i = listing->count; base != 0 && i-- > 0;) {
+		const struct backup_manifest *manifest = &listing->manifests[i];
+		const struct backup_manifest_policy *part = backup_manifest_find(manifest, policy);
+
+		if (is_own(request, manifest->cluster) && part != NULL && part->base == base &&
+			!manifest_precedes(request, manifest, stage))
+			return true;
+	}
+	return false;
+}
+
+/* Why the cluster leaves this ancestor's backups alone, or NULL. */
+static const char *ancestor_obstacle(const struct backup_listing *listing, const struct ancestor *ancestor)
+{
+	if (ancestor == NULL)
+		return "is of an unrelated cluster";
+	if (ancestor->version != 0 && ancestor->inventoried == 0)
+		return "is of an earlier cluster that may be only partly restored";
+	for (size_t i = 0; i < listing->count; i++)
+		if (memcmp(listing->manifests[i].cluster, ancestor->cluster, BACKUP_CLUSTER_SIZE) == 0 &&
+			listing->manifests[i].ended_us > ancestor->restored_us)
+			return "is of an earlier cluster that has made backups since this one was restored";
+	return NULL;
+}
+
+/* BD2. Notes why the part must stay, and asks for the full backup that would replace it. */
+static bool is_replaced(const struct backup_prune *request, const struct backup_listing *listing,
+	const struct backup_manifest *manifest, const struct backup_manifest_policy *part)
+{
+	struct backup_deadline *deadline = request->deadline;
+	const struct deadline_policy *policy = find_policy(deadline, part->stream.policy);
+	const struct backup_label label = backup_label_of(manifest->cluster, manifest->id);
+
+	if (policy == NULL)
+		return true;
+	if (policy->is_missing) {
+		NOTE(deadline, "backup %s stays, because policy %s is not restored; restore it, or give it up",
+			label.text, policy->name);
+		return false;
+	}
+	if (!policy->is_taken) {
+		if (policy->elsewhere_cut > (is_own(request, manifest->cluster) ? manifest->cut : 0))
+			return true;
+		NOTE(deadline,
+			"backup %s stays, because policy %s has no later one; back it up to a target that it allows",
+			label.text, policy->name);
+		return false;
+	}
+	if (manifest_precedes(request, manifest, DEADLINE_REBASE) &&
+		!has_clean_backup(request, listing, policy->name, policy->base, DEADLINE_REBASE)) {
+		deadline->needs_full = true;
+		deadline->stale_base = policy->base > deadline->stale_base ? policy->base : deadline->stale_base;
+	}
+	if (has_clean_backup(request, listing, policy->name, policy->verified, DEADLINE_PRUNE))
+		return true;
+	if (manifest_precedes(request, manifest, DEADLINE_PRUNE))
+		NOTE(deadline, "backup %s stays until a later full backup of policy %s is complete and verified",
+			label.text, policy->name);
+	return false;
+}
+
+static bool is_in_use(const struct backup_prune *request, const struct backup_manifest *manifest)
+{
+	for (const struct backup_pin *pin = request->pins; pin != NULL && pin < request->pins + request->pin_count;
+		pin++) {
+		if (pin->backup != manifest->id || memcmp(pin->cluster, manifest->cluster, BACKUP_CLUSTER_SIZE) != 0)
+			continue;
+		NOTE(request->deadline, "backup %s stays while restore %" PRIu64 " reads it",
+			backup_label_of(manifest->cluster, manifest->id).text, pin->restore);
+		return true;
+	}
+	return is_own(request, manifest->cluster) &&
+	       (manifest->id == request->running || manifest->id >= request->id_next);
+}
+
+static bool expires(const struct backup_prune *request, const struct backup_listing *listing,
+	const struct backup_manifest *manifest)
+{
+	const char *obstacle =
+		is_own(request, manifest->cluster)
+			? NULL
+			: ancestor_obstacle(listing, lineage_find(&request->deadline->lineage, manifest->cluster));
+	bool replaced = true;
+
+	if (!manifest_precedes(request, manifest, DEADLINE_ERASED))
+		return false;
+	if (obstacle != NULL) { /* BD1 */
+		NOTE(request->deadline, "backup %s %s; delete it with `domctl backup prune ID` if nobody needs it",
+			backup_label_of(manifest->cluster, manifest->id).text, obstacle);
+		return false;
+	}
+	for (uint32_t i = 0; i < manifest->policy_count; i++)
+		replaced = is_replaced(request, listing, manifest, &manifest->policies[i]) && replaced;
+	return replaced && manifest_precedes(request, manifest, DEADLINE_PRUNE) && !is_in_use(request, manifest);
+}
+
+enum status backup_deadline_plan(struct backup_store *store, const struct backup_key *catalog,
+	const struct backup_prune *request, const struct backup_listing *listing, bool *expired,
+	struct backup_error *error)
+{
+	const enum status status = find_cutoffs(store, catalog, request, error);
+
+	for (size_t i = 0; status == STATUS_OK && i < listing->count; i++)
+		expired[i] = expires(request, listing, &listing->manifests[i]);
+	if (listing->damaged_count > 0)
+		NOTE(request->deadline, "backup %s is damaged; delete it with `domctl backup prune ID`",
+			backup_label_of(listing->damaged->cluster, listing->damaged->id).text);
+	return status;
+}
+
+bool backup_deadline_collects(
+	const struct backup_prune *request, const struct backup_listing *listing, const struct ancestor *ancestor)
+{
+	return request->deadline->cutoffs[DEADLINE_PRUNE].version != 0 && ancestor_obstacle(listing, ancestor) == NULL;
+}
+
+/* --- the bucket --------------------------------------------------------------------------------------------- */
+
+static void check_settings(struct backup_deadline *deadline, const struct backup_bucket *bucket)
+{
+	if (bucket->versioned && !bucket->may_list)
+		NOTE(deadline, "the bucket is versioned, and its old versions cannot be listed; allow "
+			       "s3:ListBucketVersions");
+	if (bucket->versioned && !bucket->may_delete)
+		NOTE(deadline, "the bucket is versioned, and its old versions cannot be deleted; allow "
+			       "s3:DeleteObjectVersion");
+	if (bucket->lock_days * DAY_S >= deadline->within_s)
+		NOTE(deadline,
+			"Object Lock keeps each object for %" PRIu64 " day%s; shorten that, or raise erase_within",
+			bucket->lock_days, bucket->lock_days == 1 ? "" : "s");
+	if (bucket->soft_delete_days * DAY_S > deadline->within_s / 4)
+		NOTE(deadline,
+			"by default the bucket keeps deleted objects for %u days (soft delete), which is over a "
+			"quarter of erase_within",
+			bucket->soft_delete_days);
+}
+
+static void check_leftover(const struct backup_prune *request, const struct backup_leftovers *leftovers,
+	const struct backup_leftover *left)
+{
+	const uint64_t locked_us = leftovers->locked_until_us;
+
+	if (!precedes(request, left->stream.cluster, left->after, DEADLINE_OVERDUE))
+		return;
+	if (left->is_old && locked_us == BACKUP_LOCKED_INDEFINITELY)
+		NOTE(request->deadline,
+			"a legal hold in the bucket, or an Object Lock that cannot be read, keeps old "
+			"versions of policy %s",
+			left->stream.policy);
+	else if (left->is_old && locked_us > request->now_us)
+		NOTE(request->deadline, "Object Lock keeps old versions of policy %s past the deadline",
+			left->stream.policy);
+	else
+		NOTE(request->deadline,
+			"objects of policy %s that belong to no backup remain past the deadline; `domctl "
+			"backup prune` may tell why",
+			left->stream.policy);
+}
+
+enum status backup_deadline_check_bucket(struct backup_store *store, const struct backup_key *catalog,
+	const struct backup_prune *request, struct backup_error *error)
+{
+	struct backup_leftovers leftovers = { 0 };
+	struct backup_listing listing;
+	enum status status = backup_listing_load(store, catalog, &listing, error);
+
+	if (status == STATUS_OK)
+		status = backup_leftovers_load(store, &listing, &leftovers, error);
+	if (status == STATUS_OK)
+		check_settings(request->deadline, &leftovers.bucket);
+	for (size_t i = 0; status == STATUS_OK && i < leftovers.count; i++)
+		check_leftover(request, &leftovers, &leftovers.at[i]);
+	free(leftovers.at);
+	backup_listing_clear(&listing);
+	return status;
+}
