@@ -8,6 +8,7 @@
 #include "policy/map/subject.h"
 #include "tools/report/access_gaps.h"
 #include "tools/report/backups.h"
+#include "tools/report/hold_counts.h"
 #include "tools/report/rule_words.h"
 
 static const char *const basis[] = {
@@ -20,6 +21,8 @@ static const char *const basis[] = {
 	"prepared.",
 	"Requests to move or erase customers are counted from the access logs. Erasures of single items are not "
 	"counted, but the deadline for deleted data covers them.",
+	"Legal holds were counted when this report was prepared. A hold that ended earlier has left no record."
+	" Requests to erase include those that a hold has deferred.",
 	NULL,
 };
 
@@ -28,6 +31,7 @@ struct sources {
 	struct report *report;
 	struct history history;
 	struct report_backups backups;
+	json_t *holds;	  /* By policy. NULL if not counted. */
 	json_t *requests; /* By "ACTION POLICY": an object whose keys are the subjects' hashes. NULL if not counted. */
 };
 
@@ -236,6 +240,7 @@ static json_t *policy_entry(const struct sources *sources, const struct policy_h
 	report_backup_gaps(&sources->backups, policy->name, backups, false, sources->report);
 	set(entry, "subjects_to_move", request_count(sources, policy->name, ACTION_MOVE));
 	set(entry, "subjects_to_erase", request_count(sources, policy->name, ACTION_ERASE));
+	set(entry, "holds", json_incref(json_object_get(sources->holds, policy->name)));
 	set(entry, "purged_replicas", json_integer((json_int_t)policy->purges));
 	set(entry, "longest_purge_ms", json_integer((json_int_t)(policy->longest_purge_us / 1000)));
 	return entry;
@@ -320,7 +325,7 @@ static json_t *verdict_sentence(size_t exceptions, size_t gaps)
 		"its policy allowed, and that no deadline for removing deleted data from their disks was missed.");
 }
 
-json_t *residency_document(struct auditing *auditing, struct report *report, bool with_requests)
+json_t *residency_document(struct auditing *auditing, struct report *report, bool with_counts)
 {
 	struct sources sources = { .auditing = auditing, .report = report };
 	json_t *document = json_object(), *policies = json_array();
@@ -328,8 +333,10 @@ json_t *residency_document(struct auditing *auditing, struct report *report, boo
 
 	history_read(&sources.history, auditing, report);
 	report_backups_list(&sources.backups, auditing);
-	if (with_requests && auditing->online)
+	if (with_counts && auditing->online) {
 		count_requests(&sources);
+		sources.holds = report_count_holds(&auditing->session, report);
+	}
 	for (size_t i = 0; i < sources.history.count; i++) {
 		json_t *entry = policy_entry(&sources, &sources.history.policies[i]);
 
@@ -347,6 +354,7 @@ json_t *residency_document(struct auditing *auditing, struct report *report, boo
 		: gaps > 0     ? "incomplete"
 			       : "compliant",
 		verdict_sentence(exceptions, gaps), basis);
+	json_decref(sources.holds);
 	json_decref(sources.requests);
 	report_backups_free(&sources.backups);
 	history_free(&sources.history);

@@ -5,8 +5,8 @@
 #include "tools/audit/cmd_audit.h"
 #include "tools/report/report.h"
 
-/* The verdict rests on the ledgers and the backup targets. `with_requests` also searches the access logs, to count the
- * customers who were to be moved or erased. */
-json_t *residency_document(struct auditing *auditing, struct report *report, bool with_requests);
+/* The verdict rests on the ledgers and the backup targets. `with_counts` also searches the access logs, to count the
+ * customers who were to be moved or erased, and counts the holds. */
+json_t *residency_document(struct auditing *auditing, struct report *report, bool with_counts);
 
 #endif

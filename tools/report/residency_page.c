@@ -59,6 +59,20 @@ static void write_erasures(FILE *out, const json_t *policy)
 		     : "No missed deadline for deleted data is recorded.");
 }
 
+static void write_holds(FILE *out, const json_t *holds)
+{
+	const uint64_t held = field_u64(holds, "held_subjects"), deferred = field_u64(holds, "deferred_erasures");
+
+	html_element(out, "h3", "Legal holds");
+	if (!json_is_object(holds))
+		html_element(out, "p", "They were not counted.");
+	else if (held == 0)
+		html_element(out, "p", "The servers report none at present.");
+	else
+		fprintf(out, "<p>At present, holds cover %" PRIu64 " customer%s and defer %" PRIu64 " erasure%s.</p>\n",
+			held, plural(held), deferred, plural(deferred));
+}
+
 static void write_policy(FILE *out, const json_t *policy)
 {
 	static const struct html_column rules[] = { { "Rule", "sentences", 70, html_cell_lines, NULL },
@@ -92,6 +106,7 @@ static void write_policy(FILE *out, const json_t *policy)
 	write_requests(out, policy, "subjects_to_move", "move");
 	html_table(out, field_of(policy, "moves"), moves, "No transfer is recorded.");
 	write_erasures(out, policy);
+	write_holds(out, field_of(policy, "holds"));
 	html_element(out, "h3", "Exceptions");
 	html_table(out, field_of(policy, "exceptions"), exceptions, "None are recorded.");
 }

@@ -128,6 +128,24 @@ static json_t *read_aliases(struct reader *reader)
 	return aliases;
 }
 
+/* Sets the members `holds` and `deferred_erasures`, which the library gives as JSON. */
+static void read_holds(struct reader *reader, bool has_home, json_t *document)
+{
+	if (!has_home || !map_feature(reader->session.map, FEATURE_HOLDS)) {
+		json_object_update_new(document, json_pack("{s[] s[]}", "holds", "deferred_erasures"));
+		return;
+	}
+	dom_call *call = dom_subject_holds(reader->session.client, reader->name, NULL);
+
+	if (succeeds(reader, call, "legal holds") &&
+		json_object_update_new(document, json_loadb(dom_call_value(call, 0).data, dom_call_value(call, 0).size,
+							 JSON_ALLOW_NUL, NULL)) != 0)
+		report_add_gap(reader->report,
+			(struct report_gap){ "holds", true, .detail = "the list cannot be decoded" },
+			"The customer's legal holds could not be read.");
+	dom_call_free(call);
+}
+
 static json_t *text_or_null(const char *text)
 {
 	return text[0] != '\0' ? json_string(text) : json_null();
@@ -146,6 +164,8 @@ static void read_subject(struct reader *reader, const dom_call *lookup, json_t *
 	set(document, "keys", has_home ? read_keys(reader) : json_array());
 	if (reader->code == EXIT_OK)
 		set(document, "aliases", has_home ? read_aliases(reader) : json_array());
+	if (reader->code == EXIT_OK)
+		read_holds(reader, has_home, document);
 }
 
 int subject_data_read(const struct invocation *invocation, struct bytes name, json_t *document, struct report *report)
@@ -154,12 +174,13 @@ int subject_data_read(const struct invocation *invocation, struct bytes name, js
 		.report = report, .name = { name.data, name.size }, .with_values = !flag_given(invocation, "no-values")
 	};
 
-	json_object_update_new(document,
-		json_pack("{sb sn sn sn sn}", "with_values", reader.with_values, "home", "erasure", "keys", "aliases"));
+	json_object_update_new(document, json_pack("{sb sn sn sn sn sn sn}", "with_values", reader.with_values, "home",
+						 "erasure", "keys", "aliases", "holds", "deferred_erasures"));
 	if (!reader.with_values && invocation->as_region == NULL && !subject_home_has_client(invocation->certs)) {
 		report_add_gap(report,
 			(struct report_gap){ "data", true, .detail = "there is no client-REGION.crt in --certs" },
-			"The author of this report may not see the customer's present location, data items or other "
+			"The author of this report may not see the customer's present location, legal holds, data "
+			"items or other "
 			"names.");
 		return EXIT_OK;
 	}
@@ -171,7 +192,7 @@ int subject_data_read(const struct invocation *invocation, struct bytes name, js
 	dom_call *lookup = dom_subject_get(reader.session.client, reader.name, NULL);
 
 	if ((lookup != NULL && dom_call_wait(lookup) == DOM_NOT_FOUND) ||
-		succeeds(&reader, lookup, "present location, data items or other names"))
+		succeeds(&reader, lookup, "present location, data items, other names or legal holds"))
 		read_subject(&reader, lookup, document);
 	dom_call_free(lookup);
 	session_close(&reader.session);

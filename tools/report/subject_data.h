@@ -6,8 +6,9 @@
 #include "tools/cli/session.h"
 #include "tools/report/report.h"
 
-/* Adds the members `home`, `erasure`, `keys` and `aliases` of docs/schema/SubjectReport.json. With --no-values, a
- * missing certificate or right leaves a member null and adds a gap. Returns an exit code. */
+/* Adds the members `home`, `erasure`, `keys`, `aliases`, `holds` and `deferred_erasures` of
+ * docs/schema/SubjectReport.json. With --no-values, a missing certificate or right leaves a member null and adds a gap.
+ * Returns an exit code. */
 int subject_data_read(const struct invocation *invocation, struct bytes name, json_t *document, struct report *report);
 
 #endif

@@ -163,6 +163,22 @@ static void write_locations(FILE *out, const json_t *document)
 	html_table(out, field_of(document, "requests"), requests, "None are recorded.");
 }
 
+static void write_holds(FILE *out, const json_t *document)
+{
+	static const struct html_column holds[] = { { "Reason", "reason", 34, html_cell_code, NULL },
+		{ "Placed by", "author", 23, NULL, NULL }, { "Prevents changes", "preserve", 13, NULL, NULL },
+		{ "From", "placed", 15, html_cell_time, NULL }, { "Until", "until", 15, html_cell_time, "Its release" },
+		{ 0 } };
+	static const struct html_column erasures[] = { { "Erasure that waits for the holds to end", "name", 70,
+							       html_cell_code, "The customer" },
+		{ "Requested", "requested", 30, html_cell_time, NULL }, { 0 } };
+
+	html_element(out, "h2", "Legal holds");
+	write_list(out, field_of(document, "holds"), holds, "There are none at present.");
+	if (json_array_size(field_of(document, "deferred_erasures")) > 0)
+		html_table(out, field_of(document, "deferred_erasures"), erasures, "");
+}
+
 static void write_copies_elsewhere(FILE *out, const json_t *document)
 {
 	static const struct html_column backups[] = { { "Location", "place", 22, html_cell_place, NULL },
@@ -228,6 +244,7 @@ void subject_page(FILE *out, const json_t *document)
 	html_begin(out, "Personal data report", document);
 	html_gaps(out, document);
 	write_locations(out, document);
+	write_holds(out, document);
 	write_copies_elsewhere(out, document);
 	write_data(out, document);
 	write_access(out, document);
