@@ -287,6 +287,9 @@ struct dom_call {
 	bool erases;	       /* A scan or write that is a step of dom_erase(). */
 	bool skips_unreadable; /* See client_embed_scan_readable(). */
 	bool releases_alias;   /* As in struct coordinator_spec. */
+	bool reads_once;       /* Likewise. */
+	bool only_locks;       /* As in struct operation_spec. */
+	bool is_snapshot;      /* See dom_call_is_snapshot(). */
 	bool home_required;    /* `home` is options.require_home. */
 	bool refused_by_node;  /* A node answered RESIDENCY_REFUSED. */
 	enum client_refusal refusal; /* See client_embed_refusal(). */
@@ -347,6 +350,7 @@ bool single_in_doubt(const struct dom_call *call);
 bool call_set_value(struct dom_call *call, struct bytes value, uint64_t version);
 /* Likewise a row that names a key and its version, and no value. */
 bool call_set_key(struct dom_call *call, struct bytes key, uint64_t version);
+bool call_copy_row(struct dom_call *call, const struct call_row *row); /* Likewise a key, value and version. */
 void call_set_served_by(struct dom_call *call, uint64_t node);
 /* That node's answer for the shard holds what its log has up to `index`, by the map of that epoch. */
 void call_saw(struct dom_call *call, uint64_t node, uint64_t shard, uint64_t index, uint64_t map_epoch);

@@ -280,8 +280,9 @@ DOM_MUST dom_call *dom_erase(dom_client *client, dom_bytes key, unsigned flags, 
 DOM_API dom_bytes dom_call_receipt(const dom_call *call); /* JSON for `domctl audit check`; empty if there is none. */
 
 /* Limits of a transaction, and of dom_get_many. A transaction may expect this many keys and write as many. */
-#define DOM_TXN_KEYS_MAX  10000
-#define DOM_TXN_BYTES_MAX (16 << 20) /* Keys and values together. */
+#define DOM_TXN_KEYS_MAX   10000
+#define DOM_TXN_BYTES_MAX  (16 << 20) /* Keys and values together. */
+#define DOM_TXN_RANGES_MAX 100	      /* A scan counts once for each 1,000 keys or 1 MiB. */
 
 /* Reads the keys as of one instant, whatever their shards and policies. Needs only read access, and feature level 2.
  * DOM_OK: row i is keys[i], and its version is 0 if it is absent. The read is always strong. */
@@ -305,9 +306,31 @@ DOM_API void dom_txn_put(dom_txn *txn, dom_bytes key, dom_bytes value); /* its l
 #define DOM_KEEP_TTL INT64_MAX
 DOM_API void dom_txn_put_expiring(dom_txn *txn, dom_bytes key, dom_bytes value, int64_t expires_at_ms);
 DOM_API void dom_txn_delete(dom_txn *txn, dom_bytes key); /* absent or not */
+/* Like dom_add, at the commit, which fails as that does; row 0 then names the key. Additions to one key are combined,
+ * and the transaction may not also put or delete it. Those without bounds do not wait for each other. Needs level 5. */
+DOM_API void dom_txn_add(dom_txn *txn, dom_bytes key, int64_t amount, int64_t min, int64_t max);
 /* What went wrong while it was put together is told by the call. Frees the transaction. */
 DOM_MUST dom_call *dom_txn_commit(dom_txn *txn, const dom_options *options);
 DOM_API void dom_txn_free(dom_txn *txn); /* instead of dom_txn_commit: nothing happens */
+/* Like dom_get_many, but in one round trip. The rows may be of different instants, so expect their versions. */
+DOM_MUST dom_call *dom_txn_read(dom_client *client, const dom_bytes *keys, size_t count, const dom_options *options);
+/* Instead of dom_txn_commit, for a transaction that writes nothing: DOM_OK if all its conditions held at one instant,
+ * and otherwise DOM_CONFLICT as above. Read access is enough, and so is write access. It takes a read's options. */
+DOM_MUST dom_call *dom_txn_check(dom_txn *txn, const dom_options *options);
+/* The keys of a range, as the transaction's writes so far leave them; a key that it writes has version 0. The prefix
+ * must lie within one subject or {tag}, and the range has no cursor or home. With limit 0 the call has all rows, or is
+ * DOM_TOO_LARGE above DOM_TXN_KEYS_MAX or DOM_TXN_BYTES_MAX. Needs the read right on the whole prefix, and level 5.
+ *
+ * The transaction is not changed. Pass dom_call_condition to dom_txn_expect_range, and the commit fails if a key has
+ * entered, left or changed in what was read; row 0 then has the prefix. The bytes contain keys. */
+DOM_MUST dom_call *dom_txn_scan(const dom_txn *txn, const dom_range *range, const dom_options *options);
+DOM_API dom_bytes dom_call_condition(const dom_call *call);
+DOM_API void dom_txn_expect_range(dom_txn *txn, dom_bytes condition);
+/* Deletes a prefix or range: expects what a finished dom_txn_scan has read, and deletes each of its rows. */
+DOM_API void dom_txn_delete_scanned(dom_txn *txn, const dom_call *scan);
+/* Of dom_get_many, dom_txn_read and dom_txn_scan: all rows are of one instant. A transaction that consists of that one
+ * read needs no check. */
+DOM_API bool dom_call_is_snapshot(const dom_call *call);
 /* Both keys are in one shard, or of one subject, by the newest map that the client has. Any thread. */
 DOM_API bool dom_keys_together(dom_client *client, dom_bytes a, dom_bytes b);
 
@@ -540,6 +563,7 @@ DOM_API void dom_call_free(dom_call *call);
 #define DOM_RESULT_GAP		 2U
 #define DOM_RESULT_DEGRADED	 4U
 #define DOM_RESULT_MAYBE_APPLIED 8U /* The call failed, but it may have changed data or may yet do so. */
+#define DOM_RESULT_SNAPSHOT	 16U
 typedef struct {
 	enum dom_status status;
 	uint32_t flags; /* DOM_RESULT_* */

@@ -49,6 +49,18 @@ bool call_set_key(struct dom_call *call, struct bytes key, uint64_t version)
 	return true;
 }
 
+bool call_copy_row(struct dom_call *call, const struct call_row *row)
+{
+	struct part copy = { .pages = call->pages };
+	struct bytes key, value;
+	const bool copied = part_copy(&copy, row->key, &key) && part_copy(&copy, row->value, &value);
+
+	call->pages = copy.pages;
+	if (copied)
+		set_row(call, key, value, row->version);
+	return copied;
+}
+
 void call_set_served_by(struct dom_call *call, uint64_t node_id)
 {
 	const char *place = router_place_of(call->client->router, node_id);
@@ -230,6 +242,11 @@ enum dom_subject_state dom_call_subject_state(const dom_call *call)
 	return subject ? subject->state : DOM_SUBJECT_NONE;
 }
 
+bool dom_call_is_snapshot(const dom_call *call)
+{
+	return is_done(call) && call->status == DOM_OK && call->is_snapshot;
+}
+
 static bool maybe_applied(const dom_call *call)
 {
 	if (!is_done(call) || call->status == DOM_OK || call->effect == EFFECT_NONE)
@@ -243,7 +260,8 @@ void dom_call_result(const dom_call *call, dom_result *result)
 	*result = (dom_result){ .status = dom_call_status(call),
 		.flags = (dom_call_more(call) ? DOM_RESULT_MORE : 0) | (dom_call_gap(call) ? DOM_RESULT_GAP : 0) |
 			 (dom_call_degraded(call) ? DOM_RESULT_DEGRADED : 0) |
-			 (maybe_applied(call) ? DOM_RESULT_MAYBE_APPLIED : 0),
+			 (maybe_applied(call) ? DOM_RESULT_MAYBE_APPLIED : 0) |
+			 (dom_call_is_snapshot(call) ? DOM_RESULT_SNAPSHOT : 0),
 		.rows = dom_call_rows(call),
 		.version = dom_call_version(call, 0),
 		.staleness_ms = dom_call_staleness_ms(call),

@@ -15,7 +15,7 @@ FUZZ_FLAGS := -std=gnu11 -O1 -gline-tables-only -fsanitize=fuzzer,address,undefi
 FUZZ_BASE := $(filter-out base/random.c,$(call sources,base)) base/random.c
 FUZZERS := backup_store table autopilot backup_state map frame rebuild recovery policy topology journal ledger receipt http redis
 FUZZ_SOURCES_frame   := tests/fuzz/fuzz_frame.c $(wildcard wire/codec*.c wire/command*.c wire/copy_check*.c wire/feed*.c) wire/alias.c \
-	wire/encryption.c wire/large.c wire/request_kind.c wire/subject.c wire/txn.c wire/frame.c wire/compact.c $(FUZZ_BASE)
+	wire/encryption.c wire/large.c wire/request_kind.c wire/subject.c wire/txn.c wire/txn_range.c wire/frame.c wire/compact.c $(FUZZ_BASE)
 FUZZ_LIBS_frame      := $(LIBS_wire) $(LIBS_base)
 FUZZ_SOURCES_policy  := tests/fuzz/fuzz_policy.c $(call sources,config) $(call sources,policy) $(FUZZ_BASE)
 FUZZ_LIBS_policy     := $(LIBS_config) $(LIBS_base) -lm

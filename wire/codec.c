@@ -52,6 +52,7 @@ static void listing_codec(struct codec codec, struct request_listing *listing)
 	codec_enum(codec, &listing->flags, 0, LISTING_FLAGS);
 	limited_codec(codec, &listing->before, KEY_SIZE_MAX);
 	if ((listing->flags & LISTING_EXPORT) != 0) {
+		CODEC_CHECK(codec, (listing->flags & LISTING_TXN) == 0);
 		codec_u64(codec, &listing->snapshot);
 		codec_u32(codec, &listing->chunk);
 	}

@@ -19,7 +19,9 @@ enum txn_step_kind {
 	 * behind other transactions' intents. Never commits; TXN_STEP_ABORT releases it. Answers OK or TXN_ABORTED. */
 	TXN_STEP_LOCK,
 	/* Resolve one piece. A client sends one EXPECT part with any key of the piece, for routing. Both are
-	 * idempotent. The answer is OK; its version is 0 unless this very request found the piece still held. */
+	 * idempotent. The answer is OK; its version is 0 unless this very request found the piece still held, and
+	 * resolved it. A COMMIT whose additions have to wait for earlier ones is only recorded; the leader repeats it.
+	 */
 	TXN_STEP_COMMIT, /* Only once every piece is prepared. In the log, its parts are the piece's writes. */
 	TXN_STEP_ABORT,	 /* Only once some piece can never be prepared. */
 	/* The rest are logged by leaders, without parts. `list` holds struct txn_item. */

@@ -391,7 +391,11 @@ enum listing_flag {
 	LISTING_SUBJECTS = 1 << 3,  /* `key` is a subject binding's prefix. Rows and bounds are names of subjects. */
 	LISTING_EXPORT = 1 << 4,    /* `key` names a subject. With `more`, the reply's version is a snapshot's ID. */
 	LISTING_CHUNKS = 1 << 5,    /* In an export: the rows are chunks of the large value of the key `after`. */
-	LISTING_FLAGS = (1 << 6) - 1,
+	/* Level 5: the page becomes a transaction's condition (wire/txn_range.h). No key may be hidden from the caller,
+	 * values count towards the page's size even if they are left out, and the reply's version is as for GET_MANY.
+	 */
+	LISTING_TXN = 1 << 6,
+	LISTING_FLAGS = (1 << 7) - 1,
 };
 /* Level 3, SCAN; omitted from the wire when it is all zero. */
 struct request_listing {

@@ -3,23 +3,40 @@
 
 #include <assert.h>
 
-enum { FLAG_ENDS = 1 << 0, FLAG_VERSION = 1 << 1, FLAG_LARGE = 1 << 2 };
+#include "wire/command_add.h"
+#include "wire/txn_range.h"
+
+enum { FLAG_ENDS = 1 << 0, FLAG_VERSION = 1 << 1, FLAG_LARGE = 1 << 2, FLAG_RANGE = 1 << 3 };
+
+const char txn_needs_level_5[] =
+	"additions and ranges in a transaction need feature level 5; run `domctl cluster upgrade finalize`";
+
+static bool has_value(const struct txn_part *part)
+{
+	return part->kind == TXN_PUT || part->kind == TXN_ADD || part->is_range;
+}
+
+static uint8_t flags_allowed(uint8_t kind)
+{
+	return kind == TXN_PUT ? FLAG_ENDS | FLAG_VERSION | FLAG_LARGE : kind == TXN_EXPECT ? FLAG_RANGE : 0;
+}
 
 void txn_part_pack(const struct txn_part *part, struct packer *packer)
 {
 	assert(part->kind >= TXN_EXPECT);
-	assert(part->kind <= TXN_DELETE);
+	assert(part->kind <= TXN_ADD);
 	pack_u8(packer, part->kind);
 	assert(!part->ends || part->kind == TXN_PUT);
 	assert(part->expires_us <= LIFE_US_MAX);
 	const bool copied = part->kind == TXN_PUT && part->version != 0;
-	pack_u8(packer, (part->ends ? FLAG_ENDS : 0) | (copied ? FLAG_VERSION : 0) | (part->large ? FLAG_LARGE : 0));
+	pack_u8(packer, (part->ends ? FLAG_ENDS : 0) | (copied ? FLAG_VERSION : 0) | (part->large ? FLAG_LARGE : 0) |
+				(part->is_range ? FLAG_RANGE : 0));
 	if (part->kind == TXN_EXPECT || copied)
 		pack_u64(packer, part->version);
 	if (part->ends)
 		pack_u64(packer, part->expires_us);
 	pack_bytes(packer, part->key);
-	if (part->kind == TXN_PUT)
+	if (has_value(part))
 		pack_bytes(packer, part->value);
 }
 
@@ -62,8 +79,7 @@ bool txn_part_next(struct unpacker *parts, struct txn_part *part)
 		return false;
 	part->kind = unpack_u8(parts);
 	uint8_t flags = unpack_u8(parts);
-	if (part->kind < TXN_EXPECT || part->kind > TXN_DELETE ||
-		flags > (part->kind == TXN_PUT ? FLAG_ENDS | FLAG_VERSION | FLAG_LARGE : 0))
+	if (part->kind < TXN_EXPECT || part->kind > TXN_ADD || (flags & ~flags_allowed(part->kind)) != 0)
 		parts->bad = true;
 	if (part->kind == TXN_EXPECT || flags & FLAG_VERSION)
 		part->version = unpack_u64(parts);
@@ -71,12 +87,13 @@ bool txn_part_next(struct unpacker *parts, struct txn_part *part)
 		parts->bad = true;
 	part->ends = flags & FLAG_ENDS;
 	part->large = flags & FLAG_LARGE;
+	part->is_range = flags & FLAG_RANGE;
 	if (part->ends)
 		part->expires_us = unpack_u64(parts);
 	if (part->expires_us > LIFE_US_MAX)
 		parts->bad = true;
 	part->key = unpack_row_key(parts);
-	if (part->kind == TXN_PUT)
+	if (has_value(part))
 		part->value = unpack_bytes(parts, VALUE_SIZE_MAX);
 	if (part->key.size == 0)
 		parts->bad = true;
@@ -105,6 +122,17 @@ uint32_t txn_write_count(struct bytes parts)
 	return count;
 }
 
+bool txn_adds(struct bytes parts)
+{
+	struct unpacker unpacker;
+	struct txn_part part;
+
+	for (unpack_init(&unpacker, parts); txn_part_next(&unpacker, &part);)
+		if (part.kind == TXN_ADD)
+			return true;
+	return false;
+}
+
 bool txn_part_at(struct bytes parts, uint32_t at, struct txn_part *part)
 {
 	struct unpacker unpacker;
@@ -119,10 +147,39 @@ bool txn_sum_add(struct txn_sum *sum, const struct txn_part *part)
 {
 	uint32_t *keys = part->kind == TXN_EXPECT ? &sum->expected : &sum->written;
 	size_t bytes = part->key.size + part->value.size;
-	if (*keys == TXN_KEYS_MAX || bytes > TXN_BYTES_MAX - sum->bytes)
+	if (*keys == TXN_KEYS_MAX || bytes > TXN_BYTES_MAX - sum->bytes ||
+		(part->is_range && sum->ranges == TXN_RANGES_MAX))
 		return false;
 	++*keys;
+	sum->ranges += part->is_range;
 	sum->bytes += bytes;
+	return true;
+}
+
+/* For a list that has an addition or a range. Neither mixes with the rows of uploads and moves. */
+static bool level_5_parts_are_valid(struct bytes parts)
+{
+	const bool adds = txn_adds(parts);
+	struct bytes written = { 0 };
+	struct unpacker unpacker;
+	struct addition addition;
+	struct txn_range range;
+	struct txn_part part;
+
+	for (unpack_init(&unpacker, parts); txn_part_next(&unpacker, &part);) {
+		const bool may_be_internal =
+			part.kind != TXN_ADD && !part.is_range && large_row_of(part.key) == LARGE_ROW_ALIAS;
+
+		if (part.large || (key_is_internal(part.key) && !may_be_internal) ||
+			(part.kind == TXN_ADD && !addition_decode(part.value, &addition)) ||
+			(part.is_range && !txn_range_of(&part, &range)))
+			return false;
+		if (part.kind == TXN_EXPECT)
+			continue;
+		if (part.version != 0 || (adds && bytes_compare(written, part.key) >= 0))
+			return false;
+		written = part.key;
+	}
 	return true;
 }
 
@@ -131,6 +188,7 @@ static enum status check(struct bytes parts, bool copy, bool large)
 	struct unpacker unpacker;
 	struct txn_part part;
 	struct txn_sum sum = { 0 };
+	bool adds = false;
 	unpack_init(&unpacker, parts);
 	while (txn_part_next(&unpacker, &part)) {
 		if (!copy && part.kind == TXN_PUT && part.version != 0)
@@ -142,7 +200,10 @@ static enum status check(struct bytes parts, bool copy, bool large)
 			return STATUS_INVALID;
 		if (!txn_sum_add(&sum, &part))
 			return STATUS_TOO_LARGE;
+		adds = adds || part.kind == TXN_ADD;
 	}
+	if ((adds || sum.ranges > 0) && (copy || !level_5_parts_are_valid(parts)))
+		return STATUS_INVALID;
 	return unpacker.bad || parts.size == 0 ? STATUS_INVALID : STATUS_OK;
 }
 

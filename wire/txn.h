@@ -13,12 +13,16 @@
 #include "wire/row.h"
 
 enum txn_part_kind {
-	TXN_EXPECT = 1, /* the key has this version, or is absent */
+	TXN_EXPECT = 1, /* the key has this version, or is absent; see also `is_range` */
 	TXN_PUT = 2,
 	TXN_DELETE = 3, /* also of a key that is not there */
+	/* Level 5. `value` is a struct addition (wire/command_add.h). The keys that a list with additions writes must
+	 * ascend strictly, so that an addition is the only write of its key. */
+	TXN_ADD = 4,
 };
 enum {
 	TXN_KEYS_MAX = 256,			       /* keys expected; and as many written */
+	TXN_RANGES_MAX = 16,			       /* Among the expected keys. */
 	TXN_BYTES_MAX = VALUE_SIZE_MAX + KEY_SIZE_MAX, /* keys and values together: as much as one put may have */
 	TXN_PART_HEAD_MAX = 2 + 8 + 4 + 4,	       /* of a part, beside its key and value */
 	TXN_SIZE_MAX = TXN_BYTES_MAX + 2 * TXN_KEYS_MAX * TXN_PART_HEAD_MAX, /* packed */
@@ -34,19 +38,30 @@ struct txn_part {
 	uint64_t expires_us; /* then: when, us since 1970; 0: never */
 	struct bytes key, value;
 	bool large; /* PUT, level 2: the value is a manifest (wire/large.h). */
+	/* EXPECT, level 5: `key` is a prefix, `value` has bounds, and `version` is a digest (wire/txn_range.h). */
+	bool is_range;
 };
 /* What a list of parts adds up to. */
 struct txn_sum {
 	uint32_t expected, written; /* keys; one that stands twice counts twice */
-	size_t bytes;		    /* of keys and values */
+	uint32_t ranges;
+	size_t bytes; /* of keys and values */
 };
+
+extern const char txn_needs_level_5[]; /* The message for an addition or a range below that level. */
 
 void txn_part_pack(const struct txn_part *part, struct packer *packer);
 /* False: no more, or malformed (the unpacker says which). */
 bool txn_part_next(struct unpacker *parts, struct txn_part *part);
-/* Whether that key is put or deleted. */
+/* Whether that key is put, deleted or added to. */
 bool txn_writes(struct bytes parts, struct bytes key);
-uint32_t txn_write_count(struct bytes parts); /* puts and deletes */
+uint32_t txn_write_count(struct bytes parts); /* puts, deletes and additions */
+bool txn_adds(struct bytes parts);	      /* Whether there is an addition. */
+/* Whether a request writes, and its reply may show a value. The caller must then be allowed to read too. */
+static inline bool request_reads_and_writes(unsigned operation, struct bytes value)
+{
+	return operation_reads_and_writes(operation) || (operation == OPERATION_TXN && txn_adds(value));
+}
 /* The part at a position, from 0. False: there is none. */
 bool txn_part_at(struct bytes parts, uint32_t at, struct txn_part *part);
 /* False: that is more than a transaction may have; the sum is as it was. */

@@ -1,11 +1,13 @@
-/* dom_add(): one write, whose reply has the counter's value under the request's pad (wire/command_add.h). The dom_*
- * functions run on any thread, and the rest on the loop. */
+/* dom_add(): one write, whose reply has the counter's value under the request's pad (wire/command_add.h). Also
+ * dom_txn_add(). The dom_* functions run on any thread, and the rest on the loop. */
 #include <stdlib.h>
 
 #include "base/number.h"
 #include "base/random.h"
 #include "base/time_units.h"
 #include "client/composite.h"
+#include "client/txn/builder.h"
+#include "client/txn/txn.h"
 #include "wire/command_add.h"
 
 static const char needs_level[] = "counters need feature level 4; run `domctl cluster upgrade finalize`";
@@ -34,13 +36,12 @@ static void add_finished(
 	if (!action->answered || (action->status != STATUS_OK && !refused)) {
 		call_end(call, action->status, run->operation.text);
 	} else if (refused && reply->row_count == 0) {
-		call_end(call, STATUS_INVALID, "the key's value is not a 64-bit decimal integer; nothing was changed");
+		call_end(call, STATUS_INVALID, addition_not_integer);
 	} else {
 		const bool kept = keep_counter(call, reply);
 
 		assert(kept); /* A call's own area has room for it. */
-		call_end(call, refused ? STATUS_OUT_OF_BOUNDS : STATUS_OK,
-			refused ? "the sum would pass a bound or overflow; nothing was changed" : NULL);
+		call_end(call, refused ? STATUS_OUT_OF_BOUNDS : STATUS_OK, refused ? addition_out_of_bounds : NULL);
 	}
 }
 
@@ -90,21 +91,45 @@ static void add_start(struct dom_call *call)
 	call->kind->start(call);
 }
 
+/* Returns why there is no such addition, or NULL. */
+static const char *encode_addition(
+	int64_t amount, int64_t min, int64_t max, uint8_t encoded[ADDITION_SIZE], struct bytes *value)
+{
+	struct addition addition = { .amount = amount, .min = min, .max = max };
+
+	*value = bytes_of(NULL, 0);
+	if (min > max)
+		return "the lower bound is above the upper bound";
+	if (random_bytes(&addition.pad, sizeof(addition.pad)) != STATUS_OK)
+		return "the system gives no random numbers; allow getrandom(2)";
+	*value = addition_encode(&addition, encoded);
+	return NULL;
+}
+
+void dom_txn_add(dom_txn *txn, dom_bytes key, int64_t amount, int64_t min, int64_t max)
+{
+	struct txn_part part = { .kind = TXN_ADD, .key = bytes_of(key.data, key.size) };
+	uint8_t encoded[ADDITION_SIZE];
+	const char *flaw = encode_addition(amount, min, max, encoded, &part.value);
+
+	if (flaw != NULL && txn->status == DOM_OK)
+		txn_builder_refuse(txn, DOM_INVALID, flaw);
+	client_txn_add(txn, &part);
+}
+
 dom_call *dom_add(
 	dom_client *client, dom_bytes key, int64_t amount, int64_t min, int64_t max, const dom_options *options)
 {
-	struct addition addition = { .amount = amount, .min = min, .max = max };
 	uint8_t encoded[ADDITION_SIZE];
-	const bool has_pad = random_bytes(&addition.pad, sizeof(addition.pad)) == STATUS_OK;
-	const struct bytes none = { 0 }, value = min <= max ? addition_encode(&addition, encoded) : none;
-	dom_call *call = client_call_checked(client, OPERATION_ADD, bytes_of(key.data, key.size), value, none, options);
+	struct bytes value;
+	const char *flaw = encode_addition(amount, min, max, encoded, &value);
+	dom_call *call = client_call_checked(
+		client, OPERATION_ADD, bytes_of(key.data, key.size), value, bytes_of(NULL, 0), options);
 
 	if (call == NULL)
 		return NULL;
-	if (min > max)
-		call_refuse(call, DOM_INVALID, "the lower bound is above the upper bound");
-	else if (!has_pad)
-		call_refuse(call, DOM_INVALID, "the system gives no random numbers; allow getrandom(2)");
+	if (flaw != NULL)
+		call_refuse(call, DOM_INVALID, flaw);
 	call->kind = &add_kind;
 	return call_submit(call);
 }

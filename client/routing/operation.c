@@ -237,7 +237,7 @@ enum status operation_check_place(
 	const enum status status =
 		write ? router_may_write_for(operation->router, policy, spec->written_for, operation->text) : STATUS_OK;
 
-	if (status != STATUS_OK || (write && !operation_reads_and_writes(spec->operation)))
+	if (status != STATUS_OK || (write && !request_reads_and_writes(spec->operation, spec->value)))
 		return status;
 	return router_may_read_for(operation->router, policy, spec->written_for, operation->text);
 }

@@ -68,7 +68,7 @@ struct operation_spec {
 	/* TXN: it finishes with STALE_MAP rather than go to another shard than `shard`, or wait at a fence, unless it
 	 * may have been proposed. `target` then says where the keys are. */
 	bool pinned;
-	bool only_locks;   /* TXN: a step of a consistent read, so read access is enough. */
+	bool only_locks;   /* TXN: a step that writes nothing, so read access is enough. */
 	bool checks_alias; /* TXN: it expects an alias to be free in another binding's directory, which needs no access.
 			    */
 	bool creates_nothing; /* With `pinned` and `shard` 0: a new subject's `target` is where it would be created. */

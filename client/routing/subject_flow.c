@@ -272,7 +272,7 @@ static bool result_without_keys(struct subject_flow *flow, enum status *status)
 	}
 	*status = STATUS_CONFLICT;
 	for (unpack_init(&parts, asked->value); txn_part_next(&parts, &part);) {
-		puts |= part.kind == TXN_PUT && !large_is_erasure(part.key) &&
+		puts |= (part.kind == TXN_PUT || part.kind == TXN_ADD) && !large_is_erasure(part.key) &&
 			large_row_of(part.key) != LARGE_ROW_LEASE;
 		if (part.kind == TXN_EXPECT && part.version != 0) {
 			flow->conflict_key = part.key;

@@ -55,7 +55,7 @@ const struct listing *listing_of(const dom_call *call)
 	return listing_has_cursor(call) ? call->state : &plain;
 }
 
-static enum dom_status check_range(const dom_range *range, struct bytes after, uint8_t kind, const char **why)
+enum dom_status listing_check_range(const dom_range *range, struct bytes after, uint8_t kind, const char **why)
 {
 	if (range == NULL || range->size < sizeof(*range)) {
 		*why = "the range is missing, or its `size` is not set";
@@ -83,7 +83,7 @@ static dom_call *submit(
 {
 	static_assert(DOM_RANGE_REVERSE == LISTING_REVERSE && DOM_RANGE_KEYS_ONLY == LISTING_KEYS_ONLY, "same bits");
 	const char *why;
-	const enum dom_status status = check_range(range, after, kind, &why);
+	const enum dom_status status = listing_check_range(range, after, kind, &why);
 	const struct bytes prefix = status == DOM_OK ? bytes_of(range->prefix.data, range->prefix.size) : none;
 	dom_call *call = scan_call_new(client, prefix, status == DOM_OK ? after : none, options);
 

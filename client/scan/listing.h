@@ -27,5 +27,7 @@ const struct listing *listing_of(const dom_call *call); /* All zero for dom_scan
 bool listing_start(dom_call *call) MUST;
 bool listing_set_next(dom_call *call, const struct cursor *next) MUST; /* False: no memory. */
 void listing_free(struct listing *listing);
+/* Checks a caller's range. `kind` is LISTING_SUBJECTS, LISTING_EXPORT or 0. Sets *why unless it returns DOM_OK. */
+enum dom_status listing_check_range(const dom_range *range, struct bytes after, uint8_t kind, const char **why);
 
 #endif

@@ -12,7 +12,7 @@ struct dom_txn {
 	struct txn_sum entry;	      /* The same as `sum` until that exceeds one log entry. */
 	struct key_absence *absences; /* For the first parts, which `sum` leaves out. */
 	uint32_t absence_count;
-	uint32_t alias_count;
+	uint32_t alias_count, addition_count;
 	uint32_t keep_count;	/* Puts with TXN_KEEP_TTL. */
 	enum dom_status status; /* If not OK, the commit ends with this. */
 	const char *flaw;	/* The message for `status`. Static. */

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "base/clock.h"
+#include "base/number.h"
 #include "base/random.h"
 #include "client/routing/txn/coordinator.h"
 
@@ -56,11 +57,17 @@ static void report(struct dom_call *call)
 	caller->refused_policy = outcome->policy;
 	if (outcome->status == STATUS_OK && caller->operation == OPERATION_GET_MANY) {
 		caller->row_count = caller->part_count;
+		caller->is_snapshot = outcome->is_snapshot;
 		caller->pages = coordination->values.pages;
 		coordination->values.pages = NULL;
 	} else if (outcome->status == STATUS_OK) {
 		caller->copies = outcome->copies;
 		caller->degraded = outcome->degraded;
+	} else if (outcome->status == STATUS_OUT_OF_BOUNDS) {
+		char text[NUMBER_SIZE_MAX];
+
+		if (call_set_value(caller, bytes_of(text, number_write(text, outcome->counter)), outcome->version))
+			caller->row.key = outcome->key;
 	} else if (outcome->key.size > 0) {
 		caller->rows = caller->rows ? caller->rows : &caller->row;
 		caller->rows[0] = (struct call_row){ .key = outcome->key, .version = outcome->version };
@@ -206,6 +213,8 @@ static void coordination_start(struct dom_call *call, uint64_t deadline_ns)
 	}
 	const struct coordinator_spec spec = { .request = { .operation = call->operation,
 						       .value = call->value,
+						       .limit = call->limit,
+						       .only_locks = call->only_locks,
 						       .life_us = call->life_us,
 						       .expires_us = call->expires_us,
 						       .guard = call->policy[0] != '\0' ? call->policy : NULL,
@@ -218,6 +227,7 @@ static void coordination_start(struct dom_call *call, uint64_t deadline_ns)
 		.part_count = call->part_count + index_rows,
 		.index_rows = (struct index_row *)coordination->memory,
 		.index_capacity = index_rows,
+		.reads_once = call->reads_once,
 		.releases_alias = call->releases_alias,
 		.keep = reads ? keep_row : NULL,
 		.arg = coordination,

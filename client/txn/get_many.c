@@ -1,8 +1,9 @@
-/* dom_get_many: packs the keys as the parts of a read, for client/txn/coordination.h. */
+/* dom_get_many and its variants: packs the keys as the parts of a read, for client/txn/coordination.h. */
 #include <stdlib.h>
 
 #include "client/txn/absence.h"
 #include "client/txn/coordination.h"
+#include "client/txn/get_many.h"
 #include "wire/txn.h"
 
 static enum dom_status check_keys(const dom_bytes *keys, size_t count, const char **why)
@@ -57,8 +58,8 @@ static bool attach_absences(struct dom_call *call)
 	return call->absences != NULL;
 }
 
-static dom_call *read_keys(
-	dom_client *client, const dom_bytes *keys, size_t count, const dom_options *options, bool absences)
+dom_call *get_many_start(
+	dom_client *client, const dom_bytes *keys, size_t count, const dom_options *options, unsigned flags)
 {
 	static const struct bytes none;
 	struct dom_call *call = client_call(client, OPERATION_GET, none, none, none, options);
@@ -69,22 +70,29 @@ static dom_call *read_keys(
 	call->kind = &call_kind_coordinated;
 	call->operation = OPERATION_GET_MANY;
 	call->level = READ_STRONG;
+	call->reads_once = (flags & GET_MANY_ONCE) != 0;
+	call->limit = (flags & GET_MANY_VERSIONS) != 0;
 	const enum dom_status status = check_keys(keys, count, &why);
 	if (status != DOM_OK)
 		call_refuse(call, status, why);
-	else if (!attach_keys(call, keys, count) || (absences && !attach_absences(call)))
+	else if (!attach_keys(call, keys, count) || ((flags & GET_MANY_ABSENCES) != 0 && !attach_absences(call)))
 		call_refuse(call, DOM_NO_MEMORY, NULL);
 	return call_submit(call);
 }
 
 dom_call *dom_get_many(dom_client *client, const dom_bytes *keys, size_t count, const dom_options *options)
 {
-	return read_keys(client, keys, count, options, false);
+	return get_many_start(client, keys, count, options, 0);
+}
+
+dom_call *dom_txn_read(dom_client *client, const dom_bytes *keys, size_t count, const dom_options *options)
+{
+	return get_many_start(client, keys, count, options, GET_MANY_ONCE);
 }
 
 dom_call *client_read_absences(dom_client *client, const dom_bytes *keys, size_t count, const dom_options *options)
 {
-	return read_keys(client, keys, count, options, true);
+	return get_many_start(client, keys, count, options, GET_MANY_ABSENCES);
 }
 
 const struct key_absence *client_call_absence(const dom_call *call, size_t row)

@@ -95,7 +95,7 @@ static bool only_read_is_stale(const struct dom_call *call, const struct call_ro
 	for (unpack_init(&parts, call->value); txn_part_next(&parts, &part);) {
 		if (!bytes_equal(part.key, differs->key))
 			continue;
-		if (part.kind == TXN_EXPECT && part.version != differs->version)
+		if (part.kind == TXN_EXPECT && (part.is_range || part.version != differs->version))
 			return false;
 		keeps = keeps || part.expires_us == TXN_KEEP_TTL;
 	}
@@ -111,7 +111,7 @@ static void commit_ended(struct dom_call *call, const struct dom_call *commit)
 		composite_drop(call, 0);
 		composite_drop_group(call);
 		start_reads(call);
-	} else if (row != NULL && !call_set_key(call, row->key, row->version)) {
+	} else if (row != NULL && !call_copy_row(call, row)) {
 		call_end(call, STATUS_NO_MEMORY, NULL);
 	} else {
 		composite_end_like(call, commit, NULL);

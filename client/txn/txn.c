@@ -48,6 +48,8 @@ static bool count_part(struct dom_txn *txn, const struct txn_part *part)
 {
 	uint32_t *keys = part->kind == TXN_EXPECT ? &txn->sum.expected : &txn->sum.written;
 	txn_sum_add(&txn->entry, part);
+	txn->addition_count += part->kind == TXN_ADD;
+	txn->sum.ranges += part->is_range;
 	txn->sum.bytes += part->key.size + part->value.size;
 	return ++*keys <= DOM_TXN_KEYS_MAX && txn->sum.bytes <= DOM_TXN_BYTES_MAX;
 }
@@ -58,6 +60,10 @@ void txn_builder_append(struct dom_txn *txn, const struct txn_part *part)
 		txn_builder_refuse(txn, DOM_TOO_LARGE,
 			"the transaction exceeds its limits: 10,000 expected keys, 10,000 written keys and 16 MiB in "
 			"total");
+	else if (txn->sum.ranges > DOM_TXN_RANGES_MAX)
+		txn_builder_refuse(txn, DOM_TOO_LARGE,
+			"the transaction exceeds its limit of 100 ranges; a scan counts once for each 1,000 keys or 1 "
+			"MiB");
 	else if (!ARRAY_RESERVE(txn->parts.data, txn->parts.capacity, txn->parts.size,
 			 TXN_PART_HEAD_MAX + part->key.size + part->value.size))
 		txn_builder_refuse(txn, DOM_NO_MEMORY, "out of memory for the transaction");
@@ -132,8 +138,9 @@ static dom_call *finish(dom_txn *txn, const dom_options *options, bool separable
 	if (txn->status == DOM_OK && txn->sum.expected + txn->sum.written == 0)
 		txn_builder_refuse(txn, DOM_INVALID, "the transaction is empty");
 	const uint32_t part_count = txn->absence_count + txn->sum.expected + txn->sum.written;
-	const bool fits_entry = txn->absence_count == 0 && txn->alias_count == 0 &&
-				txn->entry.expected + txn->entry.written == part_count;
+	/* Only the coordinator combines additions, and checks the feature level for them and for ranges. */
+	const bool fits_entry = txn->absence_count == 0 && txn->alias_count == 0 && txn->addition_count == 0 &&
+				txn->sum.ranges == 0 && txn->entry.expected + txn->entry.written == part_count;
 	if (txn->status == DOM_OK && separable && !fits_entry)
 		txn_builder_refuse(txn, DOM_TOO_LARGE, "the writes exceed one log entry: 256 keys and 1 MiB");
 	struct bytes parts = txn->status == DOM_OK ? pack_result(&txn->parts) : none;

@@ -125,6 +125,20 @@ bool subject_of_prefix(const struct cluster_map *map, struct bytes prefix, struc
 	return identifier(subject->binding, rest).size < rest.size;
 }
 
+bool map_prefix_is_together(const struct cluster_map *map, struct bytes prefix)
+{
+	struct subject subject;
+	uint64_t policy;
+
+	if (subject_of_key(map, prefix, &subject) != SUBJECT_KEY_OUTSIDE)
+		return subject_of_prefix(map, prefix, &subject);
+	for (const struct map_binding *binding = map->bindings; binding < map->bindings + map->binding_count; binding++)
+		if (binding->subject != SUBJECT_NONE &&
+			bytes_starts_with(bytes_of(binding->prefix, binding->prefix_size), prefix))
+			return false;
+	return hash_tag(prefix).size < prefix.size && map_policies_under(map, prefix, &policy, 1) <= 1;
+}
+
 struct bytes subject_row_key(const struct subject *subject, enum subject_row row, uint8_t out[SUBJECT_ROW_KEY_MAX])
 {
 	const size_t prefix_size = subject->binding->prefix_size;

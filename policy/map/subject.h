@@ -51,6 +51,8 @@ struct bytes subject_name(const struct map_binding *binding, struct bytes key, u
 const struct map_binding *subject_binding_at(const struct cluster_map *map, struct bytes prefix);
 /* True if all keys that start with `prefix` belong to one subject, as with "cust/42/". */
 bool subject_of_prefix(const struct cluster_map *map, struct bytes prefix, struct subject *subject);
+/* True if all keys that start with `prefix` are stored together: they have one subject, or one hash tag and policy. */
+bool map_prefix_is_together(const struct cluster_map *map, struct bytes prefix);
 
 struct bytes subject_row_key(const struct subject *subject, enum subject_row row, uint8_t out[SUBJECT_ROW_KEY_MAX]);
 /* The type of a SUBJECT_KEY_RESERVED key. */

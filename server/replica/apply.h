@@ -43,6 +43,9 @@ struct apply {
 	uint64_t unlisted_rows;	    /* Rows that were deleted although no command names them. */
 	bool creates;		    /* The engine has none of the current entry's keys; see rows/absent_run.h. */
 	size_t found_size;	    /* Bytes of the row that apply_find() last read from the engine, or 0. */
+	/* Owned. The parts of transactions whose additions were replaced by puts. Their commands borrow from these. */
+	struct buffer **rewritten;
+	uint32_t rewritten_count;
 };
 
 /* One row that an entry writes or deletes. */
@@ -73,6 +76,8 @@ bool expire_reached(struct key_state state, const struct change_record *change);
 change_fn apply_expectations;
 /* For a COMMAND_TXN: writes its parts. Checks the expectations first, unless it is a step across shards. */
 change_fn apply_parts;
+/* For a COMMAND_TXN: writes its puts and deletes, and checks nothing. */
+void apply_writes(struct driver *driver, struct change_record *change);
 
 /* For the steps of a move. */
 

@@ -68,7 +68,8 @@ static bool adds_data(const struct command *command)
 		return false;
 	unpack_init(&parts, command->value);
 	while (txn_part_next(&parts, &part))
-		if (part.kind == TXN_PUT && (command->client != 0 || part.version != 0) && !large_is_erasure(part.key))
+		if ((part.kind == TXN_PUT || part.kind == TXN_ADD) && (command->client != 0 || part.version != 0) &&
+			!large_is_erasure(part.key))
 			return true;
 	return false;
 }

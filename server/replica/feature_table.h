@@ -53,6 +53,7 @@
 
 #define FEATURE_COMMAND_DECLARE(kind, function) change_fn function;
 FEATURE_COMMANDS(FEATURE_COMMAND_DECLARE)
+change_fn sums_apply_txn; /* A COMMAND_TXN that has additions and no step. */
 
 /* Meta has neither commands nor batches. It applies a step of the copy check on its own, and stores the check's mark
  * with its next checkpoint. */
@@ -68,7 +69,8 @@ enum status holds_preserve(
 #define TOKEN_EXPIRE	   UINT64_MAX
 #define TOKEN_TXN_MAINTAIN (UINT64_MAX - 1)
 #define TOKEN_TXN_PREVENT  (UINT64_MAX - 2)
-#define TOKEN_FEATURES_MIN TOKEN_TXN_PREVENT
+#define TOKEN_TXN_DEFERRED (UINT64_MAX - 3)
+#define TOKEN_FEATURES_MIN TOKEN_TXN_DEFERRED
 
 /* Declares the functions of one event, and lists them in the order of their calls. */
 #define HOOKS(event, result, parameters, ...)                                                                          \
@@ -170,12 +172,13 @@ HOOKS(on_waiters_end, void, (struct driver *),
 
 /* When on_timer is needed next; UINT64_MAX: never. */
 HOOKS(timer_deadlines, uint64_t, (const struct driver *),
-	driver_snapshot_deadline, polling_deadline, expire_deadline, split_point_deadline, intents_deadline);
+	driver_snapshot_deadline, polling_deadline, expire_deadline, split_point_deadline, intents_deadline,
+	deferred_commits_deadline);
 /* Some timer has expired, and each hook checks its own. The core's are listed too, because the order matters. */
 HOOKS(on_timer, void, (struct driver *, struct node_time),
 	driver_snapshot_expired, driver_repair_expired, driver_forward_expired, commit_stall_expired,
 	driver_reseed_expired, polling_expired, divergence_expired, expire_look, driver_trim_expired,
-	split_point_expired, intents_expired);
+	split_point_expired, intents_expired, deferred_commits_expired);
 /* After a turn, a timer, a new state or a step of the wall clock: converts wall clock times to deadlines. */
 HOOKS(on_rearm, void, (struct driver *, struct node_time),
 	feed_pacing_rearm, expire_arm);

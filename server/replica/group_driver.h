@@ -14,6 +14,7 @@
 #include "replication/group/group.h"
 #include "replication/meta/meta.h"
 #include "replication/session.h"
+#include "server/replica/rows/stored_value.h"
 #include "server/replica/rows/session_rows.h"
 #include "server/replica/snapshot_options.h"
 #include "storage/engine/engine.h"
@@ -327,14 +328,6 @@ bool driver_evicted_ever(const struct driver *driver);	  /* a client's records a
 bool driver_fenced(const struct driver *driver, struct bytes key, const uint64_t exact_hash[2]);
 /* Whether a fence keeps out a command that has a guard. */
 bool driver_guard_fenced(const struct driver *driver, const struct command *command);
-/* Values in the engine: version and end (u64 LE each) before the bytes. */
-struct stored_value {
-	uint64_t version;
-	uint64_t expires_us; /* since 1970; 0: never */
-	struct bytes value;
-	bool large; /* `value` is a manifest (wire/large.h), and must not be returned as the key's value. */
-};
-enum status stored_value_decode(struct bytes row, struct stored_value *value) MUST;
 uint64_t driver_memory(const struct driver *driver); /* bytes of bodies held */
 void driver_check(const struct driver *driver);
 uint64_t driver_digest(const struct driver *driver); /* of the applied state: equal on replicas at the same index */

@@ -14,24 +14,13 @@
 #include "replication/group/hlc.h"
 #include "server/replica/rows/absent_run.h"
 #include "server/replica/rows/entry_rows.h"
+#include "server/replica/rows/range_rows.h"
 #include "server/replica/rows/session_rows.h"
 #include "wire/command_keys.h"
 #include "wire/large.h"
+#include "wire/txn_range.h"
 
-enum { STORED_HEAD = 8 + 8, PREFETCH_GROUP = 16 };
-
-enum status stored_value_decode(struct bytes row, struct stored_value *value)
-{
-	*value = (struct stored_value){ 0 };
-	if (row.size < STORED_HEAD)
-		return STATUS_CORRUPT;
-	struct unpacker unpacker;
-	unpack_init(&unpacker, row);
-	value->version = unpack_u64(&unpacker);
-	value->expires_us = unpack_row_expiry(&unpacker, &value->large);
-	value->value = unpack_raw(&unpacker, row.size - STORED_HEAD);
-	return STATUS_OK;
-}
+enum { PREFETCH_GROUP = 16 };
 
 /* --- rows --------------------------------------------------------------------------------------------------- */
 
@@ -144,32 +133,32 @@ enum status apply_expectations(struct driver *driver, struct change_record *chan
 	enum status status = STATUS_OK;
 	unpack_init(&parts, change->command.value);
 	for (uint32_t i = 0; status == STATUS_OK && txn_part_next(&parts, &part); i++) {
-		struct key_state current;
+		struct key_state current = { 0 };
 		if (part.kind != TXN_EXPECT)
 			continue;
-		status = find_expected(driver, change, part.key, &current);
-		if (status != STATUS_OK || current.version == part.version)
+		if (part.is_range)
+			status = range_rows_compare(driver->engine, &change->apply->overlay, &part, true);
+		else if ((status = find_expected(driver, change, part.key, &current)) == STATUS_OK &&
+			 current.version != part.version)
+			status = STATUS_CONFLICT;
+		if (status != STATUS_CONFLICT)
 			continue;
 		change->outcome.status = STATUS_CONFLICT;
 		change->outcome.version = current.version;
 		change->outcome.part = i;
-		break;
+		return STATUS_OK;
 	}
 	return status;
 }
 
 /* The writes are blind, so the expiry index keeps stale rows of former values until it is cleaned. */
-static enum status write_parts(struct driver *driver, struct change_record *change)
+void apply_writes(struct driver *driver, struct change_record *change)
 {
 	const uint64_t version = command_row_version(&change->command, change->entry.version);
 	const uint64_t expires_us = entry_expires_us(&change->command, version);
 	struct unpacker parts;
 	struct txn_part part;
 	change->outcome.version = version;
-	/* The expectations of a COMMIT were checked by its PREPARE. */
-	const enum status status = change->command.txn_step.size == 0 ? apply_expectations(driver, change) : STATUS_OK;
-	if (status != STATUS_OK || change->outcome.status != STATUS_OK)
-		return status;
 	unpack_init(&parts, change->command.value);
 	while (txn_part_next(&parts, &part)) {
 		const struct row_change row = { .key = part.key,
@@ -182,7 +171,6 @@ static enum status write_parts(struct driver *driver, struct change_record *chan
 		else if (part.kind == TXN_DELETE)
 			apply_delete(driver, change, part.key, (struct key_state){ 0 });
 	}
-	return STATUS_OK;
 }
 
 enum status apply_parts(struct driver *driver, struct change_record *change)
@@ -191,7 +179,10 @@ enum status apply_parts(struct driver *driver, struct change_record *change)
 	apply->creates = absent_run_check(driver->engine, change->command.value, false) == STATUS_OK;
 	if (apply->creates && change->command.value.size >= APPLY_BULK_BYTES)
 		engine_batch_bulk(change->batch);
-	const enum status status = write_parts(driver, change);
+	/* The expectations of a COMMIT were checked by its PREPARE. */
+	const enum status status = change->command.txn_step.size == 0 ? apply_expectations(driver, change) : STATUS_OK;
+	if (status == STATUS_OK && change->outcome.status == STATUS_OK)
+		apply_writes(driver, change);
 	apply->creates = false;
 	return status;
 }
@@ -224,6 +215,15 @@ static enum status key_apply(struct driver *driver, struct change_record *change
 	return STATUS_OK;
 }
 
+/* An exact fence does not say which key it is for. */
+static bool fenced_below(const struct driver *driver, struct bytes prefix)
+{
+	for (const struct fence *fence = driver->fences; fence < driver->fences + driver->fence_count; fence++)
+		if (fence->exact || (!fence->range && bytes_starts_with(buffer_bytes(fence->prefix), prefix)))
+			return true;
+	return false;
+}
+
 /* One fenced key keeps the whole transaction out. */
 static bool write_fenced(const struct driver *driver, const struct command *command)
 {
@@ -235,7 +235,7 @@ static bool write_fenced(const struct driver *driver, const struct command *comm
 		return driver_guard_fenced(driver, command);
 	struct command_parts parts = command_parts_of(command);
 	while (!fenced && command_parts_next(&parts, &part))
-		fenced = state_key_fenced(driver, part.key);
+		fenced = state_key_fenced(driver, part.key) || (part.is_range && fenced_below(driver, part.key));
 	return fenced;
 }
 
@@ -272,8 +272,9 @@ static enum status run_handler(struct driver *driver, struct change_record *chan
 	case COMMAND_CAS:
 		return key_apply(driver, change);
 	case COMMAND_TXN:
-		return change->command.txn_step.size == 0 ? apply_parts(driver, change)
-							  : txn_step_apply(driver, change);
+		if (change->command.txn_step.size > 0)
+			return txn_step_apply(driver, change);
+		return txn_adds(change->command.value) ? sums_apply_txn(driver, change) : apply_parts(driver, change);
 		FEATURE_COMMANDS(HANDLER_CASE)
 	}
 	return STATUS_UNSUPPORTED;
@@ -445,12 +446,13 @@ static __attribute__((noinline)) bool awaits_slice(struct driver *driver, const 
 {
 	struct command command;
 	struct txn_part part;
+	struct txn_range range;
 	uint32_t rows = 0;
 	if (driver->owner->takes_slice == NULL || change->entry.kind != ENTRY_COMMAND ||
 		command_decode(buffer_bytes(change->body), &command) != STATUS_OK)
 		return false;
 	for (struct command_parts parts = command_parts_of(&command); command_parts_next(&parts, &part);)
-		rows++;
+		rows += 1 + (part.is_range && txn_range_of(&part, &range) ? range.rows : 0);
 	driver->awaits_slice = rows >= BULK_ROWS_MIN && !driver->owner->takes_slice(driver->owner->arg, driver, rows);
 	return driver->awaits_slice;
 }
@@ -502,6 +504,9 @@ static void apply_release(struct apply *apply)
 	for (uint32_t i = 0; i < apply->count; i++)
 		buffer_unref(apply->changes[i].body);
 	free(apply->changes);
+	while (apply->rewritten_count > 0)
+		buffer_unref(apply->rewritten[--apply->rewritten_count]);
+	free(apply->rewritten);
 	overlay_deinit(&apply->overlay);
 	if (apply->batch)
 		engine_batch_free(apply->batch);

@@ -39,7 +39,7 @@ static void check_parts(struct bytes parts)
 	struct unpacker unpacker;
 	struct txn_part part;
 	struct packer packer;
-	if (txn_check_copy(parts) != STATUS_OK)
+	if (txn_check_copy(parts) != STATUS_OK && txn_check(parts) != STATUS_OK)
 		return;
 	uint8_t *again = block_of(parts.size);
 	pack_init(&packer, again, parts.size);

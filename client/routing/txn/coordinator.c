@@ -320,12 +320,12 @@ void coordinator_request(struct coordinator *coordinator, const struct coordinat
 		.policy = piece->at_entry ? piece->directory : 0,
 		.trace = request->trace };
 	if (piece->step == PIECE_READ) {
-		spec->limit = coordinator->phase != PHASE_READING; /* Without values. */
+		spec->limit = coordinator->phase != PHASE_READING || request->limit == 1; /* Without values. */
 	} else {
 		spec->operation = OPERATION_TXN;
 		spec->lanes = coordinator->client->lanes;
 		spec->ticket = piece->ticket;
-		spec->only_locks = coordinator_reads(coordinator);
+		spec->only_locks = coordinator_only_reads(coordinator);
 	}
 	if (piece->step == PIECE_COMMIT || piece->step == PIECE_ABORT) {
 		spec->deadline_ns = coordinator->now_ns + RESOLVE_MS * MS_NS;

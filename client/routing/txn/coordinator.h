@@ -54,6 +54,7 @@ struct index_row {
 
 struct coordinator_spec {
 	/* `operation` is TXN or GET_MANY, and `value` has the parts (wire/txn.h), without the limits of one log entry.
+	 * With `only_locks`, a TXN writes nothing and needs only read access. With `limit` 1, a GET_MANY has no values.
 	 * Also used: life_us, expires_us, guard, written_for, home, home_required, deadline_ns, resend_margin_ns and
 	 * trace. Borrowed until DONE. */
 	struct operation_spec request;
@@ -71,6 +72,7 @@ struct coordinator_spec {
 	/* TXN: memory for coordinator_index_rows() rows, borrowed until DONE. `part_count` includes that many. */
 	struct index_row *index_rows;
 	uint32_t index_capacity;
+	bool reads_once;     /* GET_MANY: there is no second round, so the rows may be of different instants. */
 	bool releases_alias; /* TXN: it ends with NOT_FOUND if the alias that it deletes is not that subject's. */
 };
 
@@ -81,6 +83,8 @@ struct coordinator_outcome {
 	uint64_t policy;    /* RESIDENCY_REFUSED: the policy that refused; 0 if unknown. */
 	uint32_t copies;    /* A commit is durable on at least this many copies of each shard; 0 if unknown. */
 	bool degraded;
+	bool is_snapshot; /* A read's rows are of one instant. */
+	int64_t counter;  /* OUT_OF_BOUNDS: the current value of `key`. */
 	char text[ROUTER_WHY_MAX];
 };
 

@@ -21,7 +21,9 @@ void commit_begin(struct coordinator *coordinator)
 	coordinator->version = 0;
 	coordinator->outcome.copies = UINT32_MAX;
 	coordinator->outcome.degraded = false;
-	if (coordinator->piece_count == 1) {
+	coordinator->addition_status = STATUS_OK;
+	coordinator->outcome.key = bytes_of(NULL, 0);
+	if (coordinator->piece_count == 1 && !coordinator->spec.request.only_locks) {
 		coordinator_queue_all(coordinator, PHASE_PREPARING, PIECE_WHOLE);
 		return;
 	}
@@ -121,6 +123,10 @@ void commit_advance(struct coordinator *coordinator)
 		queue_some(coordinator, PHASE_READING_ABSENT, PIECE_READ);
 	} else if (coordinator->phase == PHASE_READING_ABSENT) {
 		queue_some(coordinator, PHASE_PREPARING, PIECE_PREPARE);
+	} else if (coordinator->addition_status != STATUS_OK) {
+		coordinator_decide(coordinator, coordinator->addition_status,
+			coordinator->addition_status == STATUS_INVALID ? addition_not_integer : addition_out_of_bounds);
+		coordinator_fail_attempt(coordinator, "");
 	} else if (coordinator->in_doubt) {
 		coordinator_decide(coordinator, STATUS_UNKNOWN_OUTCOME,
 			"a shard did not answer: the transaction is applied either completely or not at all; read its "
@@ -131,13 +137,55 @@ void commit_advance(struct coordinator *coordinator)
 	}
 }
 
+/* The addition that a CONFLICT is about, or NULL if it is about an expectation. Shards check those first, and give
+ * version 0 for a range. */
+static const struct piece_member *refused_addition(
+	const struct coordinator *coordinator, const struct piece *piece, const struct message_reply *reply)
+{
+	const struct reply_row *row = reply != NULL && reply->row_count == 1 ? reply->rows : NULL;
+
+	for (uint32_t i = 0; row != NULL && i < piece->count; i++) {
+		const struct piece_member *member = &coordinator->members[piece->first + i];
+
+		if (!bytes_equal(member->part.key, row->key) || member->part.is_range)
+			continue;
+		if (member->part.kind == TXN_ADD)
+			return row->value.size > 0 || row->version != 0 ? member : NULL;
+		if (member->part.version != row->version)
+			break;
+	}
+	return NULL;
+}
+
+/* The attempt goes on until the other pieces have answered. An amount may follow from a read that one of them finds
+ * stale, and the caller must then get a conflict. */
+static void note_refused_addition(
+	struct coordinator *coordinator, const struct piece_member *member, const struct reply_row *row)
+{
+	struct coordinator_outcome *outcome = &coordinator->outcome;
+	struct unpacker masked;
+
+	if (coordinator->decided || coordinator->failed)
+		return;
+	unpack_init(&masked, row->value);
+	outcome->key = member->part.key;
+	outcome->version = row->version;
+	outcome->counter = addition_unmask(&member->addition, unpack_u64(&masked));
+	coordinator->addition_status = row->value.size > 0 ? STATUS_OUT_OF_BOUNDS : STATUS_INVALID;
+}
+
 static void report_conflict(
 	struct coordinator *coordinator, const struct piece *piece, const struct piece_result *result, uint64_t now_ns)
 {
 	const struct message_reply *reply = result->reply;
 	const struct piece_member *member = &coordinator->members[piece->first];
 	struct bytes key = reply && reply->row_count == 1 ? reply->rows[0].key : member->part.key;
+	const struct piece_member *addition = refused_addition(coordinator, piece, reply);
 
+	if (addition != NULL) {
+		note_refused_addition(coordinator, addition, reply->rows);
+		return;
+	}
 	if (!reply) /* The subject has no home. */
 		key = result->operation->subject.conflict_key;
 	for (uint32_t i = 1; i < piece->count && !bytes_equal(member->part.key, key); i++)

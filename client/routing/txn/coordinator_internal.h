@@ -3,6 +3,7 @@
 #define DOMICILE_CLIENT_ROUTING_COORDINATOR_INTERNAL_H
 
 #include "client/routing/txn/coordinator.h"
+#include "wire/command_add.h"
 #include "wire/command_txn.h"
 #include "wire/txn.h"
 
@@ -13,12 +14,13 @@ enum { PIECE_FULL_BYTES = 64 << 10 };
 
 /* One of the caller's parts. */
 struct piece_member {
-	struct txn_part part;	/* In a read, `version` is the one that the first round found. */
-	uint32_t position;	/* Among the caller's parts. */
-	uint64_t shard;		/* 0 if the key has a subject. */
-	struct hash128 subject; /* Zero if it has none. */
-	uint64_t read_index;	/* The log index at which the first round read the key. */
-	bool of_absence;	/* The spec has an absence for it. Such members have pieces of their own. */
+	struct txn_part part;	  /* In a read, `version` is the one that the first round found. */
+	struct addition addition; /* ADD: all additions to the key, in place of the part's value. */
+	uint32_t position;	  /* Among the caller's parts. */
+	uint64_t shard;		  /* 0 if the key has a subject. */
+	struct hash128 subject;	  /* Zero if it has none. */
+	uint64_t read_index;	  /* The log index at which the first round read the key. */
+	bool of_absence;	  /* The spec has an absence for it. Such members have pieces of their own. */
 };
 
 /* What a piece's operation does. */
@@ -84,6 +86,8 @@ struct coordinator {
 	uint8_t phase; /* enum coordinator_phase */
 	bool failed;   /* It will never succeed. For a commit: some piece can never be prepared. */
 	bool in_doubt; /* Some piece may or may not be prepared. */
+	/* OUT_OF_BOUNDS or INVALID if a shard has refused an addition, and otherwise OK. The outcome has its key. */
+	enum status addition_status;
 	bool snapshot; /* A read was answered by one reply, from one state. */
 	bool is_large; /* Its keys and values exceed PIECE_FULL_BYTES. */
 	struct txn_id id;
@@ -116,6 +120,11 @@ struct piece_result {
 static inline bool coordinator_reads(const struct coordinator *coordinator)
 {
 	return coordinator->spec.request.operation == OPERATION_GET_MANY;
+}
+
+static inline bool coordinator_only_reads(const struct coordinator *coordinator)
+{
+	return coordinator_reads(coordinator) || coordinator->spec.request.only_locks;
 }
 
 /* coordinator.c */

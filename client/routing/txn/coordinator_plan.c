@@ -1,6 +1,7 @@
 /* Splits a transaction or read into pieces, and packs their requests. A piece fits one log entry, and holds plain keys
  * of one shard or the keys of one subject. Every plain key passes the residency rules before any request is built. */
 #include "client/routing/txn/coordinator_internal.h"
+#include "wire/txn_range.h"
 
 static int compare_u64(uint64_t a, uint64_t b)
 {
@@ -59,12 +60,24 @@ static void sort_members(struct piece_member *members, uint32_t count)
 	}
 }
 
+/* A node below level 5 could not decode the part. Returns why it cannot be sent, or NULL. */
+static const char *level_5_flaw(const struct cluster_map *map, struct piece_member *member)
+{
+	const struct txn_part *part = &member->part;
+
+	if (!map_feature(map, part->is_range ? FEATURE_TXN_RANGES : FEATURE_TXN_ADD))
+		return txn_needs_level_5;
+	if (part->is_range)
+		return map_prefix_is_together(map, part->key) ? NULL : txn_range_too_wide;
+	return addition_decode(part->value, &member->addition) ? NULL : "the addition is malformed";
+}
+
 /* A subject's key is checked later, by the operation that finds its home. */
 static enum status place_member(struct coordinator *coordinator, struct piece_member *member, char why[ROUTER_WHY_MAX])
 {
 	const struct operation_spec *request = &coordinator->spec.request;
 	const struct router *router = coordinator->client->router;
-	const bool write = !coordinator_reads(coordinator);
+	const bool write = !coordinator_only_reads(coordinator);
 	struct router_target target;
 	struct subject subject;
 	const enum status status = router_resolve(router, member->part.key, write, request->guard, &target, why);
@@ -77,6 +90,9 @@ static enum status place_member(struct coordinator *coordinator, struct piece_me
 	member->shard = target.shard;
 	if (!request->written_for)
 		return STATUS_OK;
+	if (write && member->part.kind == TXN_ADD &&
+		router_may_read_for(router, target.policy, request->written_for, why) != STATUS_OK)
+		return STATUS_RESIDENCY_REFUSED;
 	return (write ? router_may_write_for : router_may_read_for)(router, target.policy, request->written_for, why);
 }
 
@@ -92,13 +108,40 @@ static bool place_members(struct coordinator *coordinator)
 		struct piece_member *member = &coordinator->members[coordinator->member_count];
 		*member = (struct piece_member){ .part = part, .position = coordinator->member_count++ };
 		member->of_absence = member->position < coordinator->spec.absence_count;
+		const struct cluster_map *map = router_map(coordinator->client->router);
 		const enum status status = place_member(coordinator, member, why);
-		if (status == STATUS_OK)
+		const char *flaw = status == STATUS_OK && (part.kind == TXN_ADD || part.is_range)
+					   ? level_5_flaw(map, member)
+					   : NULL;
+		if (status == STATUS_OK && flaw == NULL)
 			continue;
-		const struct map_binding *binding = map_binding_of(router_map(coordinator->client->router), part.key);
+		const struct map_binding *binding = map_binding_of(map, part.key);
 		coordinator->outcome.key = key_owner(part.key);
 		coordinator->outcome.policy = binding ? binding->policy : 0;
-		return !coordinator_decide(coordinator, status, why);
+		return !coordinator_decide(
+			coordinator, flaw != NULL ? STATUS_INVALID : status, flaw != NULL ? flaw : why);
+	}
+	return true;
+}
+
+/* Moves all additions to a key into the last, which drop_repeats() keeps. False: there is an outcome. */
+static bool combine_additions(struct coordinator *coordinator)
+{
+	for (uint32_t i = 1; i < coordinator->member_count; i++) {
+		struct piece_member *first = &coordinator->members[i - 1], *second = &coordinator->members[i];
+		const unsigned adds = (unsigned)(first->part.kind == TXN_ADD) + (second->part.kind == TXN_ADD);
+
+		if (adds == 0 || first->part.kind == TXN_EXPECT || !bytes_equal(first->part.key, second->part.key))
+			continue;
+		if (adds == 2 && addition_combine(&first->addition, &second->addition)) {
+			second->addition = first->addition;
+			continue;
+		}
+		coordinator->outcome.key = first->part.key;
+		return !coordinator_decide(coordinator, STATUS_INVALID,
+			adds == 2
+				? "the transaction's additions to one key overflow, or have bounds that no value meets"
+				: "the transaction adds to a key that it also puts or deletes; put the sum instead");
 	}
 	return true;
 }
@@ -112,8 +155,9 @@ static void drop_repeats(struct coordinator *coordinator)
 	for (uint32_t i = 0; i < coordinator->member_count; i++) {
 		const struct txn_part *part = &members[i].part;
 		const struct txn_part *next = i + 1 < coordinator->member_count ? &members[i + 1].part : NULL;
-		if (!next || !bytes_equal(part->key, next->key) || members[i].of_absence ||
-			(part->kind == TXN_EXPECT && (next->kind != TXN_EXPECT || next->version != part->version)))
+		if (!next || !bytes_equal(part->key, next->key) || members[i].of_absence || part->is_range ||
+			(part->kind == TXN_EXPECT &&
+				(next->kind != TXN_EXPECT || next->is_range || next->version != part->version)))
 			members[kept++] = members[i];
 	}
 	coordinator->member_count = kept;
@@ -170,6 +214,8 @@ bool plan_pieces(struct coordinator *coordinator)
 	if (!place_members(coordinator))
 		return false;
 	sort_members(coordinator->members, coordinator->member_count);
+	if (!combine_additions(coordinator))
+		return false;
 	if (!coordinator_reads(coordinator))
 		drop_repeats(coordinator);
 	coordinator->is_large = cut_pieces(coordinator, SIZE_MAX) > PIECE_FULL_BYTES;
@@ -241,6 +287,16 @@ static void pack_entry_key(const struct piece_member *member, const struct piece
 	pack_key(subject_row_key(&subject, SUBJECT_ROW_ENTRY, key), packer);
 }
 
+static void pack_member(const struct piece_member *member, struct packer *packer)
+{
+	struct txn_part part = member->part;
+	uint8_t encoded[ADDITION_SIZE];
+
+	if (part.kind == TXN_ADD)
+		part.value = addition_encode(&member->addition, encoded);
+	txn_part_pack(&part, packer);
+}
+
 static void pack_parts(const struct coordinator *coordinator, const struct piece *piece, struct packer *packer)
 {
 	const struct piece_member *members = &coordinator->members[piece->first];
@@ -256,7 +312,7 @@ static void pack_parts(const struct coordinator *coordinator, const struct piece
 			pack_key(members[i].part.key, packer);
 	else
 		for (uint32_t i = 0; i < piece->count; i++)
-			txn_part_pack(&members[i].part, packer);
+			pack_member(&members[i], packer);
 }
 
 static void pack_step(const struct coordinator *coordinator, const struct piece *piece, struct packer *packer)

@@ -33,9 +33,10 @@ static void finish(struct coordinator *coordinator, enum status status, const ch
 
 void snapshot_advance(struct coordinator *coordinator)
 {
+	coordinator->outcome.is_snapshot = coordinator->snapshot || coordinator->phase == PHASE_CHECKING;
 	if (coordinator->phase == PHASE_LOCKING)
 		coordinator_queue_all(coordinator, PHASE_READING, PIECE_READ);
-	else if (coordinator->phase == PHASE_READING && !coordinator->snapshot)
+	else if (coordinator->phase == PHASE_READING && !coordinator->snapshot && !coordinator->spec.reads_once)
 		coordinator_queue_all(coordinator, PHASE_CHECKING, PIECE_READ);
 	else
 		finish(coordinator, STATUS_OK, "");
@@ -49,7 +50,7 @@ static bool keep(
 	member->part.version = row->version;
 	member->read_index = index;
 	coordinator->bytes_read += member->part.key.size + row->value.size;
-	if (row->large) {
+	if (row->large && coordinator->spec.request.limit != 1) {
 		coordinator->outcome.key = member->part.key;
 		finish(coordinator, STATUS_TOO_LARGE, "a value is larger than 1 MiB; read that key alone, as a stream");
 		return false;
@@ -136,7 +137,7 @@ static void found_keyless(struct coordinator *coordinator, struct piece *piece, 
 	for (uint32_t i = 0; coordinator->phase == PHASE_READING && i < piece->count; i++)
 		if (!keep(coordinator, &coordinator->members[piece->first + i], &(struct reply_row){ 0 }, 0))
 			return;
-	if (coordinator->snapshot)
+	if (coordinator->snapshot || coordinator->spec.reads_once)
 		return;
 	piece->at_entry = true;
 	coordinator_queue(coordinator, piece, PIECE_READ);

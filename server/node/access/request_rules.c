@@ -87,6 +87,10 @@ static struct request_verdict judge_part(const struct judged_request *request, c
 		return judge_reserved(request, binding, part);
 	if (request->ask->operation != OPERATION_TXN) /* Includes a GET_MANY, which needs the right to read. */
 		return needs(request, part->kind == TXN_EXPECT ? ACCESS_READ : ACCESS_WRITE, part->key, "this key");
+	if (part->is_range)
+		return needs(request, ACCESS_READ, part->key, "the whole prefix of a range in this transaction");
+	if (part->kind == TXN_ADD)
+		return needs(request, ACCESS_READ | ACCESS_WRITE, part->key, "a counter of this transaction");
 	if (part->kind != TXN_EXPECT)
 		return needs(request, ACCESS_WRITE, part->key, "a key of this transaction");
 	/* A writer could learn the version from a CAS as well. */
@@ -128,6 +132,8 @@ static struct request_verdict judge_range(const struct judged_request *request)
 	if (request->ask->erases)
 		return needs(request, ACCESS_READ | ACCESS_WRITE | access_erasure_right(request->caller->table),
 			request->ask->key, "the whole prefix");
+	if ((request->ask->listing.flags & LISTING_TXN) != 0) /* The commit compares every row. */
+		return needs(request, ACCESS_READ, request->ask->key, "the whole prefix");
 	if (operation_has_trait(request->ask->operation, REQUEST_OF_FEED)) /* A hidden row would be a gap. */
 		return needs(request, ACCESS_READ, request->ask->key, "the feed's whole prefix");
 	return verdict(access_any_under(request->caller, ACCESS_READ, request->ask->key), ACCESS_READ,

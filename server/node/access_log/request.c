@@ -11,7 +11,8 @@
 #include "wire/alias.h"
 #include "wire/large.h"
 
-enum { REQUEST_KEYS_MAX = 2 * TXN_KEYS_MAX, PREFIX_POLICIES_MAX = MAP_POLICIES_MAX };
+/* An addition is recorded as a get and a put. */
+enum { REQUEST_KEYS_MAX = 3 * TXN_KEYS_MAX + 1, PREFIX_POLICIES_MAX = MAP_POLICIES_MAX };
 
 /* The request between access_log_begin() and access_log_end(). */
 struct request_scratch {
@@ -131,7 +132,7 @@ static void describe_request(
 		return;
 	}
 	unpack_init(&parts, ask->value);
-	while (request->count < REQUEST_KEYS_MAX && txn_part_next(&parts, &part)) { /* A longer one is refused. */
+	while (request->count < REQUEST_KEYS_MAX - 1 && txn_part_next(&parts, &part)) { /* A longer one is refused. */
 		uint8_t part_action = part.kind == TXN_EXPECT ? ACTION_CHECK : action;
 
 		if (action == ACTION_GET && ask->limit != 1) /* Otherwise it returns only versions. */
@@ -141,6 +142,8 @@ static void describe_request(
 		if (part.kind == TXN_DELETE && action == ACTION_PUT &&
 			(!key_is_internal(part.key) || key_is_alias_row(part.key)))
 			part_action = ACTION_DELETE;
+		if (part.kind == TXN_ADD)
+			request->keys[request->count++] = describe_key(map, request->log, part.key, ACTION_GET);
 		request->keys[request->count++] = describe_key(map, request->log, part.key, part_action);
 	}
 }

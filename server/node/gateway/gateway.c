@@ -175,7 +175,7 @@ bool gateway_check_place(const struct node *node, struct client_request *request
 	const bool relays = who->role == PEER_NODE;
 	bool allowed = residency_reader(
 		request->loop, request->policy, &who->place, relays, !request->as_reader, why, sizeof(why));
-	if (allowed && operation_reads_and_writes(request->message->ask.operation))
+	if (allowed && request_reads_and_writes(request->message->ask.operation, request->message->ask.value))
 		allowed =
 			residency_reader(request->loop, request->policy, &who->place, relays, false, why, sizeof(why));
 	return allowed || request_refuse(request, STATUS_RESIDENCY_REFUSED, why);

@@ -169,7 +169,8 @@ enum status scan_walk_judge(struct scan_walk *walk, struct bytes key)
 static enum status add_row(struct scan_page *page, const struct scan_query *query, struct bytes key, struct bytes row)
 {
 	const bool keys_only = (query->flags & LISTING_KEYS_ONLY) != 0;
-	const size_t size = key.size + (keys_only ? 0 : row.size);
+	const bool counts_value = !keys_only || (query->flags & LISTING_TXN) != 0;
+	const size_t size = key.size + (counts_value ? row.size : 0);
 	struct stored_value stored;
 
 	page->more = scan_page_is_full(page, query, size);
@@ -180,6 +181,8 @@ static enum status add_row(struct scan_page *page, const struct scan_query *quer
 	const enum status status = stored_value_decode(row, &stored);
 	if (status != STATUS_OK)
 		return status;
+	if (keys_only && counts_value)
+		page->size += stored.value.size;
 	if (keys_only)
 		stored = (struct stored_value){ .version = stored.version, .expires_us = stored.expires_us };
 	return scan_page_add(page, key, &stored) ? STATUS_OK : STATUS_NO_MEMORY;

@@ -12,6 +12,7 @@
 #include "server/node/scan/page.h"
 #include "server/node/slices/slices.h"
 #include "server/node/subject/request.h"
+#include "server/replica/txn/intents.h"
 
 enum {
 	REPLICA_JOBS_MAX = 64, /* A replica with this many pool jobs accepts no further scan job. */
@@ -63,6 +64,8 @@ void scan_reply_page(struct node *node, struct hosted *hosted, struct pending *p
 	reply.reply.rows = page->rows;
 	if ((pending_scan(pending)->flags & LISTING_EXPORT) != 0)
 		reply.reply.version = page->snapshot;
+	if ((pending_scan(pending)->flags & LISTING_TXN) != 0)
+		reply.reply.version = pending_scan(pending)->is_snapshot;
 	node_reply(node, pending->connection, &reply);
 }
 
@@ -182,6 +185,9 @@ static bool answer_scan(struct node *node, struct hosted *hosted, struct pending
 		return true;
 	if ((pending_scan(pending)->flags & LISTING_EXPORT) != 0)
 		return export_read(node, hosted, pending, token);
+	if ((pending_scan(pending)->flags & LISTING_TXN) != 0) /* T8 */
+		pending_scan(pending)->is_snapshot =
+			!driver_prefix_has_intent(hosted->driver, buffer_bytes(pending->key), UINT64_MAX);
 	enum status status = scan_open(node, hosted, pending, may_defer, &query);
 	if (status == STATUS_OK) {
 		query.busy_size = may_defer && hosted->reading < REPLICA_JOBS_MAX ? LOOP_PAGE_BYTES : 0;
@@ -250,7 +256,7 @@ static bool listing_is_valid(const struct message_request *ask)
 		return (flags & ~LISTING_CHUNKS) == LISTING_EXPORT && ask->subject.id != 0 && ask->level == READ_STRONG;
 	if ((flags & LISTING_SUBJECTS) != 0)
 		return (flags & ~LISTING_INCLUSIVE) == LISTING_SUBJECTS && ask->subject.id == 0;
-	return (flags & LISTING_CHUNKS) == 0;
+	return (flags & LISTING_CHUNKS) == 0 && ((flags & LISTING_TXN) == 0 || ask->level == READ_STRONG);
 }
 
 static enum status check_scan(const struct node *node, const struct message_request *ask, const char **why)

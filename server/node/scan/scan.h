@@ -20,6 +20,7 @@ struct pending_scan {
 	uint32_t chunk;
 	uint8_t flags; /* enum listing_flag */
 	bool erases;
+	bool is_snapshot; /* Not from the request. LISTING_TXN: the prefix had no intent when the page was read. */
 };
 PRIVATE_PART(pending_scan, struct pending_scan, struct pending, own)
 

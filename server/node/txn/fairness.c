@@ -61,7 +61,7 @@ static bool next_expectation(struct expectations *all, struct txn_part *part)
 		return true;
 	}
 	while (txn_part_next(&all->parts, part))
-		if (part->kind == TXN_EXPECT)
+		if (part->kind == TXN_EXPECT && !part->is_range)
 			return true;
 	return false;
 }
@@ -464,8 +464,8 @@ void fairness_note(
 	if (result.status == STATUS_OK && now_ns < fairness->expires_ns)
 		note_applied(fairness, command, result.version, now_ns);
 	else if (result.status == STATUS_CONFLICT && is_conditional(command) &&
-		 (compares(command) || txn_part_at(command->value, result.part, &failed)) &&
-		 may_have_turn(command, failed.key))
+		 (compares(command) || txn_part_at(command->value, result.part, &failed)) && failed.kind != TXN_ADD &&
+		 !failed.is_range && may_have_turn(command, failed.key))
 		note_conflict(fairness, command, &failed, result.version, now_ns);
 }
 

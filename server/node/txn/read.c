@@ -200,11 +200,22 @@ static bool answer_get_many(struct node *node, struct hosted *hosted, struct pen
 	return done;
 }
 
+static bool names_only_keys(struct bytes packed)
+{
+	struct unpacker parts;
+	struct txn_part part;
+
+	for (unpack_init(&parts, packed); txn_part_next(&parts, &part);)
+		if (part.kind != TXN_EXPECT || part.is_range)
+			return false;
+	return true;
+}
+
 static enum status check_get_many(const struct node *node, const struct message_request *ask, const char **why)
 {
 	(void)node;
 	*why = "a read of several keys must be strong and name only keys";
-	if (txn_write_count(ask->value) > 0 || ask->level != READ_STRONG || ask->restore_version != 0)
+	if (!names_only_keys(ask->value) || ask->level != READ_STRONG || ask->restore_version != 0)
 		return STATUS_INVALID;
 	return STATUS_OK;
 }

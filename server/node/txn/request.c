@@ -8,7 +8,7 @@
 #include "server/node/health/probes.h"
 #include "server/node/txn/turns.h"
 #include "server/node/txn/txn.h"
-#include "wire/txn.h"
+#include "wire/txn_range.h"
 
 enum { COMMIT_AHEAD_MAX_US = 250 * 1000 };
 
@@ -47,12 +47,45 @@ static enum status check_prepare(
 	return STATUS_OK;
 }
 
+static enum status check_level_5_part(
+	const struct cluster_map *map, const struct message_request *ask, const struct txn_part *part, const char **why)
+{
+	struct subject subject;
+
+	if (!map_feature(map, part->is_range ? FEATURE_TXN_RANGES : FEATURE_TXN_ADD))
+		return refuse(why, map->epoch < ask->map_epoch ? STATUS_BUSY : STATUS_INVALID, txn_needs_level_5);
+	if (ask->restore_version != 0 || txn_step_kind(ask->txn_step) > TXN_STEP_PREPARE ||
+		subject_of_key(map, part->key, &subject) == SUBJECT_KEY_RESERVED)
+		return refuse(why, STATUS_INVALID, "this request or key takes no addition or range");
+	if (!part->is_range || map_prefix_is_together(map, part->key))
+		return STATUS_OK;
+	return refuse(why,
+		map->epoch == ask->map_epoch  ? STATUS_INVALID
+		: map->epoch < ask->map_epoch ? STATUS_BUSY
+					      : STATUS_STALE_MAP,
+		txn_range_too_wide);
+}
+
+static enum status check_parts(const struct cluster_map *map, const struct message_request *ask, const char **why)
+{
+	enum status status = STATUS_OK;
+	struct unpacker parts;
+	struct txn_part part;
+
+	for (unpack_init(&parts, ask->value); status == STATUS_OK && txn_part_next(&parts, &part);)
+		if (part.kind == TXN_ADD || part.is_range)
+			status = check_level_5_part(map, ask, &part, why);
+	return status;
+}
+
 /* The parts are well-formed, and the cluster has FEATURE_TRANSACTIONS if there is a step. */
 static enum status check_step(const struct node *node, const struct message_request *ask, const char **why)
 {
-	if (ask->txn_step.size == 0)
-		return STATUS_OK;
 	const struct cluster_map *map = node_map_in_force(node);
+	const enum status status = check_parts(map, ask, why);
+
+	if (status != STATUS_OK || ask->txn_step.size == 0)
+		return status;
 	const bool writes = txn_write_count(ask->value) > 0;
 	struct txn_step step;
 

@@ -5,6 +5,7 @@
 #include "server/node/gateway/write.h"
 #include "server/node/residency.h"
 #include "server/node/txn/fairness.h"
+#include "server/replica/txn/intents.h"
 #include "wire/command_txn.h"
 
 bool turns_refuse(struct node *node, const struct client_request *request, enum busy reason, const char *why)
@@ -47,7 +48,8 @@ bool turns_check_write(struct node *node, struct client_write *write)
 				 (fairness->all_clients && !command_has_trait(command->kind, COMMAND_COMPARES));
 
 	if ((takes_turns && fairness_must_wait(fairness, command, write->ask->timeout_ms, now_ns)) ||
-		fairness_refuses_prepare(fairness, command, now_ns))
+		fairness_refuses_prepare(fairness, command, now_ns) ||
+		(command->txn_step.size > 0 && driver_pauses_additions(write->hosted->driver, command, now_ns)))
 		return turns_refuse(node, write->request, BUSY_CONTENTION,
 			"other clients have waited longer to update this key; retry shortly");
 	return true;

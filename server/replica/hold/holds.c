@@ -147,7 +147,7 @@ static __attribute__((noinline)) enum status check_parts(struct driver *driver, 
 		uint64_t version;
 		bool preserved;
 
-		if (!may_remove_data(&part))
+		if (part.is_range || !may_remove_data(&part)) /* A range's `version` is a digest. */
 			continue;
 		const enum status status = find_preserved(driver, change, part.key, &preserved, &version);
 		if (status != STATUS_OK)

@@ -7,6 +7,7 @@
 #include "server/replica/feature.h"
 #include "server/replica/rows/absent_run.h"
 #include "server/replica/rows/load.h"
+#include "server/replica/rows/range_rows.h"
 #include "server/replica/subject/markers.h"
 #include "wire/command_keys.h"
 
@@ -18,7 +19,8 @@ enum {
 
 struct cold_key {
 	struct cold_key *next;
-	bool is_run; /* The data is the parts of a transaction; see absent_run.h. */
+	bool is_run;   /* The data is the parts of a transaction; see absent_run.h. */
+	bool is_range; /* The data is one packed part, which is a range. */
 	size_t size;
 	uint8_t data[];
 };
@@ -44,7 +46,7 @@ static void add_key(struct prefetch *prefetch, struct bytes key)
 	if (cold == NULL)
 		return;
 	cold->next = prefetch->job->keys;
-	cold->is_run = false;
+	cold->is_run = cold->is_range = false;
 	cold->size = key.size;
 	if (key.size > 0)
 		memcpy(cold->data, key.data, key.size);
@@ -85,6 +87,22 @@ static bool note_run(struct driver *driver, struct bytes parts)
 	return true;
 }
 
+static const struct overlay no_overlay;
+
+/* `packed` is the part as it is encoded. A range costs as much as a full job. */
+static void note_range(struct driver *driver, const struct txn_part *part, struct bytes packed)
+{
+	struct prefetch *prefetch = replica_prefetch(driver);
+	const uint32_t count = prefetch->job != NULL ? prefetch->job->count : 0;
+
+	if (range_rows_compare(driver_engine(driver), &no_overlay, part, false) == STATUS_BUSY)
+		add_key(prefetch, packed);
+	if (prefetch->job == NULL || prefetch->job->count == count)
+		return;
+	prefetch->job->keys->is_range = true;
+	prefetch->job->count += KEYS_MAX;
+}
+
 /* Later entries should wait for the next job. */
 static bool is_full(const struct prefetch *prefetch)
 {
@@ -108,10 +126,12 @@ static void note_command(struct driver *driver, struct bytes body)
 		command_decode(body, &command) != STATUS_OK || (is_txn && note_run(driver, command.value)))
 		return;
 	struct command_parts parts = command_parts_of(&command);
-	for (unsigned i = 0; command_parts_next(&parts, &part); i++) {
+	for (size_t i = 0, at = 0; command_parts_next(&parts, &part); i++, at = parts.packed.at) {
 		if (is_txn && part.kind == TXN_DELETE) /* A transaction reads only what it expects. */
 			continue;
-		if (overwrites || (is_txn && part.kind == TXN_PUT))
+		if (part.is_range)
+			note_range(driver, &part, bytes_of(parts.packed.data + at, parts.packed.at - at));
+		else if (overwrites || (is_txn && part.kind == TXN_PUT))
 			note_put(driver, part.key);
 		else if (is_txn || i < BULK_PROBES)
 			note_key(driver, part.key);
@@ -133,11 +153,22 @@ static void prefetch_run(struct engine *engine, struct bytes packed)
 			prefetch_row(engine, part.key);
 }
 
+static void prefetch_range(struct engine *engine, struct bytes packed)
+{
+	struct txn_part part;
+	const enum status status =
+		txn_part_at(packed, 0, &part) ? range_rows_compare(engine, &no_overlay, &part, true) : STATUS_OK;
+
+	(void)status; /* Apply compares again. */
+}
+
 static enum status job_run(void *arg)
 {
 	const struct prefetch_job *job = arg;
 	for (const struct cold_key *cold = job->keys; cold != NULL; cold = cold->next)
-		(cold->is_run ? prefetch_run : prefetch_row)(job->pool.engine, bytes_of(cold->data, cold->size));
+		(cold->is_run		 ? prefetch_run
+			: cold->is_range ? prefetch_range
+					 : prefetch_row)(job->pool.engine, bytes_of(cold->data, cold->size));
 	return STATUS_OK;
 }
 

@@ -11,8 +11,8 @@ static bool is_run(struct bytes packed, struct bytes *first, struct bytes *last)
 
 	unpack_init(&parts, packed);
 	for (; txn_part_next(&parts, &expect); count++) {
-		if (expect.kind != TXN_EXPECT || expect.version != 0 || !txn_part_next(&parts, &put) ||
-			put.kind != TXN_PUT || !bytes_equal(put.key, expect.key) ||
+		if (expect.kind != TXN_EXPECT || expect.version != 0 || expect.is_range ||
+			!txn_part_next(&parts, &put) || put.kind != TXN_PUT || !bytes_equal(put.key, expect.key) ||
 			(count > 0 && bytes_compare(*last, put.key) >= 0))
 			return false;
 		if (count == 0)

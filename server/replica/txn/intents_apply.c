@@ -32,10 +32,77 @@ static struct txn_step step_of(const struct command *command)
 /* --- conflicts ---------------------------------------------------------------------------------------------- */
 
 struct conflict {
-	struct bytes key; /* Of a lock that is in the way; empty if none is. */
-	bool shared;	  /* One of the locks on that key is shared. */
-	bool fatal;	  /* A PREPARE may not wait for it. */
+	struct bytes key;   /* Of a lock that is in the way; empty if none is. */
+	bool shared;	    /* One of the locks on that key is shared. */
+	bool fatal;	    /* A PREPARE may not wait for it. */
+	struct bytes scope; /* See range_scope(). Empty unless the key is in a locked range. */
 };
+
+/* What all ranges that can contain a key have in common: the key's subject, or else its hash tag. */
+static struct bytes range_scope(const struct command *command, struct bytes key)
+{
+	return guard_has_marker(&command->guard) ? command->guard.marker : hash_tag(key);
+}
+
+static bool is_own(const struct txn_step *step, const struct txn_piece *holder)
+{
+	return step != NULL && txn_id_equal(step->id, holder->step.id);
+}
+
+/* T10: a piece that shares a counter may itself wait for a transaction of any age, so no PREPARE waits for it. */
+static void note_holder(struct conflict *conflict, struct bytes key, const struct txn_step *step,
+	const struct txn_piece *holder, bool shared)
+{
+	conflict->key = key;
+	conflict->shared = conflict->shared || shared || holder->commutes;
+	conflict->fatal =
+		conflict->fatal || (step != NULL && (holder->commutes || !txn_may_wait_for(step, &holder->step)));
+}
+
+/* Every lock counts, because their order changes when a replica reloads them. */
+static void find_key_locks(const struct driver *driver, const struct txn_part *part, const struct txn_step *step,
+	struct conflict *conflict)
+{
+	int64_t amount;
+	const bool commutes = step != NULL && txn_part_commutes(part, &amount);
+
+	for (const struct txn_lock *lock = txn_lock_first(driver, part->key); lock; lock = txn_lock_next(lock))
+		if ((part->kind != TXN_EXPECT || lock->exclusive) && !(commutes && lock->commutes) &&
+			!is_own(step, lock->piece))
+			note_holder(conflict, part->key, step, lock->piece, !lock->exclusive);
+}
+
+/* T14: no key in a prepared range is written, whether or not it exists, until the piece is resolved. */
+static void find_range_locks(
+	const struct intent_table *table, struct bytes key, const struct txn_step *step, struct conflict *conflict)
+{
+	LIST_EACH_SAFE(link, &table->range_pieces)
+	{
+		const struct txn_piece *holder = LIST_ENTRY(link, struct txn_piece, of_ranges);
+
+		if (is_own(step, holder) || !txn_piece_has_in_range(holder, key))
+			continue;
+		note_holder(conflict, key, step, holder, true);
+		conflict->scope = range_scope(&holder->command, key);
+	}
+}
+
+/* T14: a range is compared only while it has no intent, since that transaction may have committed. */
+static void find_intents_in_range(const struct intent_table *table, const struct txn_part *part,
+	const struct txn_step *step, struct conflict *conflict)
+{
+	struct txn_range range;
+
+	if (table->locks.count == 0 || !txn_range_of(part, &range))
+		return;
+	HASH_TABLE_EACH_SAFE(link, &table->locks)
+	{
+		const struct txn_lock *lock = LIST_ENTRY(link, struct txn_lock, by_key);
+
+		if (lock->exclusive && txn_range_has(&range, lock->key) && !is_own(step, lock->piece))
+			note_holder(conflict, part->key, step, lock->piece, false);
+	}
+}
 
 /* `step` is NULL for a command without one, which holds no locks and may therefore always wait.
  *
@@ -43,24 +110,19 @@ struct conflict {
 static struct conflict find_conflict(
 	const struct driver *driver, const struct command *command, const struct txn_step *step)
 {
+	const struct intent_table *table = replica_intents(driver)->table;
 	struct conflict conflict = { 0 };
 	struct txn_part part;
 
-	for (struct command_parts parts = command_parts_of(command); command_parts_next(&parts, &part);) {
-		const struct bytes key = part.key;
-		const bool writes = part.kind != TXN_EXPECT;
+	for (struct command_parts parts = command_parts_of(command);
+		table != NULL && command_parts_next(&parts, &part);) {
 		struct conflict here = { 0 };
 
-		/* Every lock counts, because their order changes when a replica reloads them. */
-		for (const struct txn_lock *lock = txn_lock_first(driver, key); lock; lock = txn_lock_next(lock)) {
-			const struct txn_step *holder = &lock->piece->step;
-
-			if ((!writes && !lock->exclusive) || (step != NULL && txn_id_equal(step->id, holder->id)))
-				continue;
-			here.key = key;
-			here.shared = here.shared || !lock->exclusive;
-			here.fatal = here.fatal || (step != NULL && !txn_may_wait_for(step, holder));
-		}
+		find_key_locks(driver, &part, step, &here);
+		if (part.kind != TXN_EXPECT)
+			find_range_locks(table, part.key, step, &here);
+		else if (part.is_range)
+			find_intents_in_range(table, &part, step, &here);
 		if (here.key.size > 0)
 			conflict = here;
 		if (here.key.size > 0 && (step == NULL || here.fatal))
@@ -83,10 +145,20 @@ static uint64_t reservation_key(const struct driver *driver, struct bytes key)
 	return hash_keyed(key, driver_options(driver)->hash_secret).low;
 }
 
-static void reserve(struct driver *driver, struct change_record *change, struct bytes key, uint64_t first_us)
+/* Reservations are hashes, so a range cannot tell whether it has a reserved key. Its whole scope is reserved too. */
+static uint64_t scope_key(const struct driver *driver, struct bytes scope)
 {
-	txn_reserve(&replica_intents(driver)->table->admission, reservation_key(driver, key), first_us,
-		reservation_time_us(change));
+	return hash_keyed(scope, driver_options(driver)->hash_secret).high;
+}
+
+static void reserve(
+	struct driver *driver, struct change_record *change, const struct conflict *conflict, uint64_t first_us)
+{
+	struct txn_admission *admission = &replica_intents(driver)->table->admission;
+
+	txn_reserve(admission, reservation_key(driver, conflict->key), first_us, reservation_time_us(change));
+	if (conflict->scope.size > 0)
+		txn_reserve(admission, scope_key(driver, conflict->scope), first_us, reservation_time_us(change));
 	intents_store_admission(driver, change->batch);
 }
 
@@ -101,28 +173,32 @@ static void unreserve(struct driver *driver, struct change_record *change)
 	struct txn_part part;
 	bool changed = false;
 
-	while (admission->reservation_count > 0 && command_parts_next(&parts, &part))
-		if (change->command.knows_own_reservation ? part.kind != TXN_EXPECT
-							  : txn_lock_first(driver, part.key) == NULL)
-			changed = txn_unreserve(
-					  admission, reservation_key(driver, part.key), reservation_time_us(change)) ||
-				  changed;
+	while (admission->reservation_count > 0 && command_parts_next(&parts, &part)) {
+		if (change->command.knows_own_reservation ? part.kind == TXN_EXPECT
+							  : txn_lock_first(driver, part.key) != NULL)
+			continue;
+		changed |= txn_unreserve(admission, reservation_key(driver, part.key), reservation_time_us(change));
+		if (part.kind != TXN_EXPECT)
+			changed |= txn_unreserve(admission, scope_key(driver, range_scope(&change->command, part.key)),
+				reservation_time_us(change));
+	}
 	if (changed)
 		intents_store_admission(driver, change->batch);
 }
 
-static bool key_is_reserved(
-	const struct driver *driver, const struct change_record *change, const struct txn_step *step, struct bytes key)
+/* `key` is empty if the hash is that of a scope. */
+static bool is_reserved(const struct driver *driver, const struct change_record *change, const struct txn_step *step,
+	uint64_t hash, struct bytes key)
 {
 	const struct txn_admission *admission = &replica_intents(driver)->table->admission;
-	const uint64_t hash = reservation_key(driver, key);
 
 	if (change->command.knows_own_reservation && txn_is_reserved_by(admission, hash, step->first_us))
 		return false;
 	/* Age counts only among writers, or a reader could claim to be the oldest. */
 	return txn_is_reserved(admission, hash, UINT64_MAX, reservation_time_us(change)) &&
 	       (txn_is_reserved(admission, hash, step->first_us, reservation_time_us(change)) ||
-		       !txn_writes(change->command.value, key));
+		       !(key.size > 0 ? txn_writes(change->command.value, key)
+				      : txn_write_count(change->command.value) > 0));
 }
 
 static bool meets_reservation(
@@ -133,10 +209,13 @@ static bool meets_reservation(
 
 	if (replica_intents(driver)->table->admission.reservation_count == 0)
 		return false;
-	if (marker.size > 0 && key_is_reserved(driver, change, step, marker))
+	if (marker.size > 0 && is_reserved(driver, change, step, reservation_key(driver, marker), marker))
 		return true;
 	for (struct command_parts parts = command_parts_of(&change->command); command_parts_next(&parts, &part);)
-		if (key_is_reserved(driver, change, step, part.key))
+		if (is_reserved(driver, change, step, reservation_key(driver, part.key), part.key) ||
+			(part.is_range &&
+				is_reserved(driver, change, step,
+					scope_key(driver, range_scope(&change->command, part.key)), bytes_of(NULL, 0))))
 			return true;
 	return false;
 }
@@ -150,7 +229,7 @@ bool intents_block_write(struct driver *driver, struct change_record *change)
 		return false;
 	const struct conflict conflict = find_conflict(driver, &change->command, NULL);
 	if (conflict.key.size > 0)
-		reserve(driver, change, conflict.key, 0);
+		reserve(driver, change, &conflict, 0);
 	else
 		unreserve(driver, change);
 	return conflict.key.size > 0;
@@ -241,7 +320,7 @@ static enum status judge_locks(struct driver *driver, struct change_record *chan
 	/* One that is aborted for an intent may not come back, and need not reserve: the oldest always waits. */
 	if ((conflict.shared || !conflict.fatal) && step->first_us != 0 && step->first_us < now_us(change) &&
 		now_us(change) - step->first_us >= TXN_STARVED_US && txn_writes(change->command.value, conflict.key))
-		reserve(driver, change, conflict.key, step->first_us);
+		reserve(driver, change, &conflict, step->first_us);
 	return conflict.fatal ? STATUS_TXN_ABORTED : STATUS_LOCKED;
 }
 
@@ -300,7 +379,7 @@ static enum status prepare_apply(struct driver *driver, struct change_record *ch
 	enum status status = intents_make_table(driver);
 
 	if (status == STATUS_OK && intents_admit(driver, change))
-		status = apply_expectations(driver, change);
+		status = (txn_adds(change->command.value) ? additions_prepare : apply_expectations)(driver, change);
 	return status == STATUS_OK ? intents_end_prepare(driver, change) : status;
 }
 
@@ -338,6 +417,11 @@ static void resolve_piece(struct driver *driver, struct change_record *change, c
 		if (piece->record->standing.outcome == 0) /* T1: other shards may still have to learn the outcome. */
 			txn_record_set_outcome(driver, change->batch, piece->record, TXN_COMMITTED, step->version);
 		piece->record->touched_ns = driver_now_ns(driver);
+		if (additions_must_wait(driver, piece)) {
+			change->outcome.duplicate = replica_intents(driver)->has_deferred = true;
+			return;
+		}
+		additions_note_overtaken(driver, piece);
 	}
 	change->obsoletes = step->kind == TXN_STEP_ABORT && piece->writes;
 	change->outcome.version = piece->version;
@@ -388,7 +472,7 @@ enum status intents_apply_step(struct driver *driver, struct change_record *chan
 	if (status != STATUS_OK || change->outcome.status != STATUS_OK || change->outcome.duplicate ||
 		change->command.value.size == 0)
 		return status;
-	return apply_parts(driver, change);
+	return txn_adds(change->command.value) ? additions_commit(driver, change) : apply_parts(driver, change);
 }
 
 /* --- fences and expiry -------------------------------------------------------------------------------------- */
@@ -460,14 +544,29 @@ bool intents_still_block(const struct driver *driver, const struct command *comm
 	return conflict.key.size > 0 && !conflict.fatal;
 }
 
-bool intents_defer_expiry(struct driver *driver, struct bytes key, uint64_t when_us, bool *first)
+/* Any piece that locks the key, or NULL. */
+static struct txn_piece *holder_of(const struct driver *driver, struct bytes key)
 {
 	const struct txn_lock *lock = txn_lock_first(driver, key);
 
-	if (lock == NULL)
+	if (lock != NULL || replica_intents(driver)->table == NULL)
+		return lock != NULL ? lock->piece : NULL;
+	LIST_EACH_SAFE(link, &replica_intents(driver)->table->range_pieces)
+	{
+		if (txn_piece_has_in_range(LIST_ENTRY(link, struct txn_piece, of_ranges), key))
+			return LIST_ENTRY(link, struct txn_piece, of_ranges);
+	}
+	return NULL;
+}
+
+bool intents_defer_expiry(struct driver *driver, struct bytes key, uint64_t when_us, bool *first)
+{
+	struct txn_piece *holder = holder_of(driver, key);
+
+	if (holder == NULL)
 		return false;
-	*first = lock->piece->expiry_us == 0;
-	if (*first || when_us < lock->piece->expiry_us)
-		lock->piece->expiry_us = when_us;
+	*first = holder->expiry_us == 0;
+	if (*first || when_us < holder->expiry_us)
+		holder->expiry_us = when_us;
 	return true;
 }

@@ -14,7 +14,8 @@ static bool is_reader(const struct txn_piece *piece)
 	return piece->step.kind == TXN_STEP_LOCK;
 }
 
-/* T9: an intent excludes the locks of other transactions. Only a reader's lock is granted beside it. */
+/* T9: an intent excludes the locks of other transactions. Only a reader's lock is granted beside it, and additions
+ * without bounds share their key. */
 static void check_lock(const struct driver *driver, const struct txn_lock *lock)
 {
 	bool indexed = false;
@@ -22,9 +23,16 @@ static void check_lock(const struct driver *driver, const struct txn_lock *lock)
 	for (const struct txn_lock *other = txn_lock_first(driver, lock->key); other; other = txn_lock_next(other)) {
 		indexed = indexed || other == lock;
 		if (lock->exclusive && other->piece->record != lock->piece->record)
-			assert(is_reader(other->piece));
+			assert(is_reader(other->piece) || (lock->commutes && other->commutes));
 	}
 	assert(indexed);
+	LIST_EACH_SAFE(link, &replica_intents(driver)->table->range_pieces)
+	{
+		const struct txn_piece *reader = LIST_ENTRY(link, struct txn_piece, of_ranges);
+
+		if (lock->exclusive && reader->record != lock->piece->record) /* T14 */
+			assert(!txn_piece_has_in_range(reader, lock->key));
+	}
 }
 
 static bool locks_key(const struct txn_piece *piece, struct bytes key)

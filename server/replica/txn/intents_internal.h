@@ -2,6 +2,7 @@
  *
  *   intents_table.c    records, pieces and locks in memory, and their rows
  *   intents_apply.c    what log entries do to them
+ *   intents_additions.c  additions that share a key, and the order in which they are written
  *   intents_wait.c     reads and writes that wait for locks
  *   intents_recover.c  queries, recovery and the removal of records
  *
@@ -14,6 +15,7 @@
 #include "replication/txn/outcome.h"
 #include "server/replica/feature.h"
 #include "server/replica/txn/intents.h"
+#include "wire/txn_range.h"
 
 struct txn_record {
 	struct hash_link by_id;
@@ -35,7 +37,9 @@ struct txn_lock {
 	struct hash_link by_key;
 	struct bytes key;
 	struct txn_piece *piece;
-	bool exclusive;
+	bool exclusive; /* It is an intent. */
+	bool commutes;	/* An intent to add `amount` without a bound, which shares the key with others like it. */
+	int64_t amount;
 };
 
 struct txn_piece {
@@ -46,9 +50,18 @@ struct txn_piece {
 	struct command command;
 	struct txn_step step;
 	uint64_t version;
-	uint64_t index;	    /* Local: its locks have been held since this log index. */
-	uint64_t expiry_us; /* Local: the earliest row of the expiry index that was skipped for it; 0 if none. */
+	uint64_t index;		  /* Local: its locks have been held since this log index. */
+	uint64_t expiry_us;	  /* Local: the earliest row of the expiry index that was skipped for it; 0 if none. */
+	struct list of_ranges;	  /* In the table's `range_pieces`, if `range_count` is not 0. */
+	struct txn_range *ranges; /* Locked against all writes. In the piece's own memory. */
+	uint32_t range_count;
 	bool writes;
+	bool commutes; /* One of its locks does. */
+	bool queued;   /* Local, while deferred COMMITs are being proposed: its own is among them. */
+	/* Local: an addition that was prepared after this piece has been written. Since `overtaken_ns`, its counter has
+	 * always had such a piece. */
+	bool overtaken;
+	uint64_t overtaken_ns;
 	uint32_t lock_count;
 	struct txn_lock locks[];
 };
@@ -57,6 +70,7 @@ struct intent_table {
 	struct txn_admission admission;
 	struct hash_table records, pieces, locks;
 	struct list open, closed;
+	struct list range_pieces;
 	uint64_t bytes;	     /* Of the pieces' bodies and the records' lists. */
 	uint64_t tombstones; /* Records with TXN_ABORTED. */
 	uint64_t commits;    /* Records with TXN_COMMITTED. */
@@ -80,6 +94,8 @@ struct intents {
 	bool released;		/* Locks or records were dropped since the waiters were last checked. */
 	uint32_t maintaining;	/* Undecided proposals with TOKEN_TXN_MAINTAIN, */
 	uint32_t preventing;	/* and with TOKEN_TXN_PREVENT. */
+	uint32_t deferring;	/* The same with TOKEN_TXN_DEFERRED. */
+	bool has_deferred;	/* A deferred COMMIT may have become ready since the leader last looked. */
 	uint64_t ask_ns;	/* No query about open records is sent before this time, */
 	uint64_t collect_ns;	/* and none about closed ones before this one. */
 	uint64_t report_ns;	/* No warning about a stuck transaction is logged before this time. */
@@ -103,6 +119,23 @@ void txn_piece_remove(struct driver *driver, struct engine_batch *batch, struct 
 /* Iterate over the locks on a key. NULL: there are no more. */
 struct txn_lock *txn_lock_first(const struct driver *driver, struct bytes key);
 struct txn_lock *txn_lock_next(const struct txn_lock *lock);
+/* Whether an addition needs no exclusive lock. Sets *amount if so. */
+bool txn_part_commutes(const struct txn_part *part, int64_t *amount);
+bool txn_piece_has_in_range(const struct txn_piece *piece, struct bytes key);
+
+/* intents_additions.c */
+/* For a PREPARE with additions that its locks admit. Like sums_check(), but may also set TXN_ABORTED. */
+change_fn additions_prepare;
+/* For the COMMIT of a piece with additions that need not wait. Writes all its parts. */
+enum status additions_commit(struct driver *driver, struct change_record *change) MUST;
+/* For a committed piece: whether another addition to one of its counters may have to be written first. */
+bool additions_must_wait(const struct driver *driver, const struct txn_piece *piece);
+/* Before a committed piece is written and removed. */
+void additions_note_overtaken(struct driver *driver, const struct txn_piece *piece);
+
+/* intents_recover.c */
+/* Proposes a leader's step. The token is one of TOKEN_TXN_*. */
+void intents_propose(struct driver *driver, const struct txn_step *step, uint64_t token, struct node_time time);
 
 /* intents_apply.c */
 /* For a write or EXPIRE without a step. True if it has to wait for a lock. */

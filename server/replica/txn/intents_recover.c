@@ -110,28 +110,43 @@ void driver_complete_resolve(const struct driver *driver, const struct txn_step 
 		.version = prepare->guard.claim.size > 0 ? piece->version : prepare->guard.version };
 }
 
-static void propose(struct driver *driver, const struct txn_step *step, struct node_time time)
+static uint32_t *proposals_with(struct driver *driver, uint64_t token)
+{
+	struct intents *intents = replica_intents(driver);
+
+	if (token == TOKEN_TXN_MAINTAIN)
+		return &intents->maintaining;
+	return token == TOKEN_TXN_PREVENT    ? &intents->preventing
+	       : token == TOKEN_TXN_DEFERRED ? &intents->deferring
+					     : NULL;
+}
+
+void intents_propose(struct driver *driver, const struct txn_step *step, uint64_t token, struct node_time time)
 {
 	uint8_t encoded[TXN_STEP_SIZE_MAX];
 	struct command command = { .kind = COMMAND_TXN };
 	struct packer packer;
-	const bool prevents = step->kind == TXN_STEP_PREVENT;
 
 	pack_init(&packer, encoded, sizeof(encoded));
 	txn_step_encode(step, &packer);
 	command.txn_step = pack_result(&packer);
 	driver_complete_resolve(driver, step, &command);
-	++*(prevents ? &replica_intents(driver)->preventing : &replica_intents(driver)->maintaining);
-	driver_propose(driver, &command, 0, prevents ? TOKEN_TXN_PREVENT : TOKEN_TXN_MAINTAIN, time);
+	++*proposals_with(driver, token);
+	driver_propose(driver, &command, 0, token, time);
+}
+
+static void propose(struct driver *driver, const struct txn_step *step, struct node_time time)
+{
+	intents_propose(driver, step, step->kind == TXN_STEP_PREVENT ? TOKEN_TXN_PREVENT : TOKEN_TXN_MAINTAIN, time);
 }
 
 void intents_decided(struct driver *driver, uint64_t token, enum status status)
 {
+	uint32_t *open = proposals_with(driver, token);
+
 	(void)status;
-	if (token == TOKEN_TXN_MAINTAIN)
-		replica_intents(driver)->maintaining--;
-	else if (token == TOKEN_TXN_PREVENT)
-		replica_intents(driver)->preventing--;
+	if (open != NULL)
+		--*open;
 }
 
 /* Collects the items of one kind of step. */
@@ -202,6 +217,8 @@ static void commit_pieces(struct round *round, const struct txn_record *record, 
 
 		if (round->committed_bytes >= COMMIT_BYTES_MAX)
 			return;
+		if (record->standing.outcome == TXN_COMMITTED && additions_must_wait(round->driver, piece))
+			continue;
 		round->committed_bytes += piece->body->size;
 		propose(round->driver,
 			&(struct txn_step){ .kind = TXN_STEP_COMMIT,

@@ -14,6 +14,7 @@
 #include "server/replica/row_reader.h"
 #include "server/replica/rows/entry_rows.h"
 #include "server/replica/txn/intents_internal.h"
+#include "wire/command_add.h"
 #include "wire/txn.h"
 
 enum { PREFIX_SIZE = 4, RECORD_KEY_SIZE = PREFIX_SIZE + 16, PIECE_KEY_SIZE = RECORD_KEY_SIZE + 2 };
@@ -34,7 +35,8 @@ static size_t record_memory(const struct txn_record *record)
 
 static size_t piece_memory(const struct txn_piece *piece)
 {
-	return sizeof(*piece) + piece->body->size + piece->lock_count * sizeof(struct txn_lock);
+	return sizeof(*piece) + piece->body->size + piece->lock_count * sizeof(struct txn_lock) +
+	       piece->range_count * sizeof(struct txn_range);
 }
 
 static void count_memory(const struct driver *driver, size_t added, size_t removed)
@@ -175,13 +177,32 @@ struct txn_piece *txn_piece_find(const struct driver *driver, const struct txn_s
 	return NULL;
 }
 
-static void lock_add(struct driver *driver, struct txn_piece *piece, struct bytes key, bool exclusive)
+bool txn_part_commutes(const struct txn_part *part, int64_t *amount)
+{
+	struct addition addition;
+
+	if (part->kind != TXN_ADD || !addition_decode(part->value, &addition) || addition_is_bounded(&addition))
+		return false;
+	*amount = addition.amount;
+	return true;
+}
+
+bool txn_piece_has_in_range(const struct txn_piece *piece, struct bytes key)
+{
+	for (uint32_t i = 0; i < piece->range_count; i++)
+		if (txn_range_has(&piece->ranges[i], key))
+			return true;
+	return false;
+}
+
+static struct txn_lock *lock_add(struct driver *driver, struct txn_piece *piece, struct bytes key, bool exclusive)
 {
 	struct txn_lock *lock = &piece->locks[piece->lock_count++];
 
 	*lock = (struct txn_lock){ .key = key, .piece = piece, .exclusive = exclusive };
 	piece->writes = piece->writes || exclusive;
 	hash_table_add(&replica_intents(driver)->table->locks, &lock->by_key, hash_of(driver, key));
+	return lock;
 }
 
 /* A subject's marker is locked too, so that the subject is neither moved nor erased before the piece is resolved. */
@@ -193,8 +214,17 @@ static void lock_keys(struct driver *driver, struct txn_piece *piece)
 	if (guard_has_marker(&piece->command.guard))
 		lock_add(driver, piece, piece->command.guard.marker, false);
 	unpack_init(&parts, piece->command.value);
-	while (txn_part_next(&parts, &part))
-		lock_add(driver, piece, part.key, part.kind != TXN_EXPECT);
+	while (txn_part_next(&parts, &part)) {
+		struct txn_lock *lock = lock_add(driver, piece, part.key, part.kind != TXN_EXPECT);
+
+		lock->commutes = txn_part_commutes(&part, &lock->amount);
+		piece->commutes = piece->commutes || lock->commutes;
+		if (part.is_range && txn_range_of(&part, &piece->ranges[piece->range_count]))
+			piece->range_count++;
+	}
+	list_init(&piece->of_ranges);
+	if (piece->range_count > 0)
+		list_push_back(&replica_intents(driver)->table->range_pieces, &piece->of_ranges);
 }
 
 static void piece_store(struct engine_batch *batch, const struct txn_piece *piece)
@@ -212,28 +242,34 @@ enum status txn_piece_add(struct driver *driver, struct engine_batch *batch, str
 	struct command command;
 	struct txn_step step;
 	struct unpacker parts;
-	size_t lock_count = 1;
+	size_t lock_count = 1, range_count = 0;
 
 	if (command_decode(buffer_bytes(body), &command) != STATUS_OK || !txn_step_decode(command.txn_step, &step) ||
 		step.kind > TXN_STEP_LOCK)
 		return STATUS_CORRUPT;
 	unpack_init(&parts, command.value);
-	for (struct txn_part part; txn_part_next(&parts, &part);)
-		lock_count++;
+	for (struct txn_part part; txn_part_next(&parts, &part); lock_count++)
+		range_count += part.is_range;
 	struct txn_record *record = txn_record_find(driver, step.id);
 	if (record == NULL)
 		record = txn_record_add(driver, &step);
 	struct intent_table *table = replica_intents(driver)->table;
 	if (record == NULL || !hash_table_reserve(&table->pieces, 1) || !hash_table_reserve(&table->locks, lock_count))
 		return STATUS_NO_MEMORY;
-	struct txn_piece *piece = malloc(sizeof(*piece) + lock_count * sizeof(struct txn_lock));
+	struct txn_piece *piece =
+		malloc(sizeof(*piece) + lock_count * sizeof(struct txn_lock) + range_count * sizeof(struct txn_range));
 	if (piece == NULL)
 		return STATUS_NO_MEMORY;
 	*piece = (struct txn_piece){
 		.record = record, .body = buffer_ref(body), .command = command, .step = step, .version = version
 	};
 	piece->index = driver_applied(driver);
+	piece->ranges = (struct txn_range *)(piece->locks + lock_count);
 	lock_keys(driver, piece);
+	/* A piece that is loaded may have been deferred, and overtaken. */
+	piece->overtaken = piece->commutes && record->standing.outcome == TXN_COMMITTED;
+	piece->overtaken_ns = driver_now_ns(driver);
+	replica_intents(driver)->has_deferred |= piece->overtaken;
 	hash_table_add(&table->pieces, &piece->by_number, piece_hash(driver, &step));
 	list_push_back(&record->pieces, &piece->link);
 	table->bytes += body->size;
@@ -266,6 +302,8 @@ void txn_piece_remove(struct driver *driver, struct engine_batch *batch, struct 
 		hash_table_remove(&table->locks, &piece->locks[i].by_key);
 	hash_table_remove(&table->pieces, &piece->by_number);
 	list_remove(&piece->link);
+	list_remove(&piece->of_ranges);
+	replica_intents(driver)->has_deferred |= piece->commutes;
 	table->bytes -= piece->body->size;
 	count_memory(driver, 0, piece_memory(piece));
 	buffer_unref(piece->body);
@@ -313,6 +351,7 @@ enum status intents_make_table(struct driver *driver)
 		return STATUS_NO_MEMORY;
 	list_init(&replica_intents(driver)->table->open);
 	list_init(&replica_intents(driver)->table->closed);
+	list_init(&replica_intents(driver)->table->range_pieces);
 	return STATUS_OK;
 }
 

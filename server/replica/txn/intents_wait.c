@@ -13,7 +13,7 @@ enum { HOLD_CHECK_NS = 10 * 1000 * 1000 };
 bool driver_key_has_intent(const struct driver *driver, struct bytes key, uint64_t version)
 {
 	for (const struct txn_lock *lock = txn_lock_first(driver, key); lock != NULL; lock = txn_lock_next(lock))
-		if (lock->exclusive && lock->piece->version <= version)
+		if (lock->exclusive && (lock->piece->version <= version || lock->piece->overtaken))
 			return true;
 	return false;
 }
@@ -36,7 +36,7 @@ bool driver_prefix_has_intent(const struct driver *driver, struct bytes prefix, 
 		{
 			const struct txn_piece *piece = LIST_ENTRY(inner, struct txn_piece, link);
 
-			if (piece->version <= version && writes_under(piece, prefix))
+			if ((piece->version <= version || piece->overtaken) && writes_under(piece, prefix))
 				return true;
 		}
 	}

@@ -1006,6 +1006,150 @@ static void test_the_order_of_locks_does_not_matter(void **state)
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
+/* --- additions ---------------------------------------------------------------------------------------------- */
+
+static uint64_t add(struct txn_step step, int64_t amount)
+{
+	return prepare(step, TXN(adding("n", amount, INT64_MIN)));
+}
+
+static void assert_counter(const char *expected, uint64_t version)
+{
+	char value[64];
+
+	cluster_run(&cluster, 20);
+	assert_int_equal(read_at(&cluster, leader(), "n", value, sizeof(value)), version);
+	assert_string_equal(value, expected);
+}
+
+/* What a watch sees after this log index, as "value@version" with versions counted from `base`. */
+static void assert_watched(uint64_t index, uint64_t base, const char *expected)
+{
+	static struct driver_changes changes;
+	char seen[128] = "";
+
+	while (index < driver_applied(driver_at(leader()))) {
+		assert_int_equal(driver_changes(driver_at(leader()), ++index, &changes), STATUS_OK);
+		for (uint32_t i = 0; i < changes.count; i++)
+			snprintf(seen + strlen(seen), sizeof(seen) - strlen(seen), "%.*s@%u ",
+				(int)changes.at[i].value.size, (const char *)changes.at[i].value.data,
+				(unsigned)(changes.version - base));
+		buffer_unref(changes.body);
+	}
+	assert_string_equal(seen, expected);
+}
+
+static void test_additions_are_written_in_the_order_of_their_versions(void **state)
+{
+	(void)state;
+	const struct txn_step steps[] = { attempt(1), attempt(2), attempt(3), attempt(4) };
+	const uint64_t index = driver_applied(driver_at(leader()));
+	uint64_t base = 0;
+
+	for (unsigned i = 0; i < 4; i++)
+		base = add(steps[i], 1 << i);
+	resolve(steps[0], base + 3);
+	resolve(steps[1], base + 2);
+	resolve(steps[2], base + 1);
+	assert_int_equal(version_of("n"), 0);
+	resolve(steps[3], 0);
+	assert_counter("7", base + 3);
+	assert_watched(index, base, "4@1 6@2 7@3 ");
+	assert_converged(&cluster, SLOT_SHARD);
+}
+
+static void test_additions_with_equal_versions_are_written_together(void **state)
+{
+	(void)state;
+	const struct txn_step first = attempt(1), second = attempt(2);
+	const uint64_t index = driver_applied(driver_at(leader()));
+
+	add(first, 1);
+	const uint64_t version = add(second, 2);
+	resolve(first, version);
+	resolve(second, version);
+	assert_counter("3", version);
+	assert_watched(index, version, "3@0 ");
+	assert_int_equal(counts().pieces, 0);
+}
+
+/* The first may have been acknowledged before the second began, although its version is higher. */
+static void test_reads_wait_for_an_overtaken_addition(void **state)
+{
+	(void)state;
+	const struct txn_step first = attempt(1), second = attempt(2), third = attempt(3);
+	const struct command next = piece_of(attempt(4), 1, TXN(adding("n", 8, INT64_MIN)));
+
+	add(first, 1);
+	const uint64_t version = add(second, 2), later = add(third, 4);
+	resolve(first, later);
+	assert_false(driver_key_has_intent(driver_at(leader()), bytes_text("n"), 0));
+	resolve(second, version);
+	assert_counter("2", version);
+	assert_true(driver_key_has_intent(driver_at(leader()), bytes_text("n"), 0));
+	assert_false(driver_pauses_additions(driver_at(leader()), &next, cluster.time.now_ns));
+	assert_true(driver_pauses_additions(driver_at(leader()), &next, cluster.time.now_ns + 500000000));
+	resolve(third, 0);
+	assert_counter("3", later);
+	assert_false(driver_key_has_intent(driver_at(leader()), bytes_text("n"), UINT64_MAX));
+}
+
+static void test_an_overflow_is_refused_before_the_commit_point(void **state)
+{
+	(void)state;
+	const struct txn_step first = attempt(1);
+	const uint64_t version = add(first, INT64_MAX);
+
+	add(attempt(2), -5); /* It may abort, so it makes no room. */
+	assert_int_equal(status_of(piece_of(attempt(3), 1, TXN(adding("n", 1, INT64_MIN)))), STATUS_TXN_ABORTED);
+	assert_int_equal(status_of(piece_of(attempt(4), 1, TXN(adding("n", -1, 0)))), STATUS_TXN_ABORTED);
+	resolve(first, version);
+	resolve(attempt(2), 0);
+	const struct driver_outcome refused =
+		outcome_at(leader(), piece_of(attempt(5), 1, TXN(adding("n", 1, INT64_MIN))));
+	assert_int_equal(refused.status, STATUS_CONFLICT);
+	assert_int_equal(refused.masked_sum, (uint64_t)INT64_MAX ^ 0x1234);
+}
+
+/* --- ranges ------------------------------------------------------------------------------------------------- */
+
+static void test_a_range_sees_earlier_entries_of_its_batch(void **state)
+{
+	(void)state;
+	const struct command commands[] = { TXN(expecting_range("{t}", "", "", 0), putting("{t}a", "1")),
+		TXN(expecting_range("{t}", "", "", 0), putting("{t}b", "1")),
+		TXN(expecting_range("{t}", "{t}a", "", 0), deleting("{t}a")), TXN(expecting_range("{t}", "", "", 0)) };
+	uint64_t tokens[4];
+
+	for (unsigned i = 0; i < 4; i++)
+		tokens[i] = propose(&cluster, leader(), &commands[i]);
+	for (unsigned i = 0; i < 4; i++)
+		assert_int_equal(await(&cluster, tokens[i])->outcome.status, i == 1 ? STATUS_CONFLICT : STATUS_OK);
+}
+
+static void test_a_prepared_range_admits_no_phantom(void **state)
+{
+	(void)state;
+	const struct txn_step reader = attempt(1);
+	const uint64_t version = outcome_at(leader(), TXN(putting("{t}a", "1"))).version;
+
+	assert_int_equal(status_of(piece_of(attempt(2), 1, TXN(expecting_range("{t}", "", "{t}a", version - 1)))),
+		STATUS_CONFLICT);
+	const uint64_t prepared = prepare(reader, TXN(expecting_range("{t}", "{t}m", "{t}a", version)));
+	assert_int_equal(status_of(piece_of(attempt(3), 1, TXN(putting("{t}b", "1")))), STATUS_TXN_ABORTED);
+	assert_int_equal(status_of(TXN(putting("{t}m", "1"))), STATUS_OK);
+	const uint64_t insert = waiting(leader(), by(TXN(putting("{t}c", "1")), 2, 1, false));
+	/* Overlapping ranges must not starve the insert. */
+	assert_int_equal(status_of(piece_of(attempt(4), 1, TXN(expecting_range("{t}", "{t}m", "{t}a", version)))),
+		STATUS_TXN_ABORTED);
+	resolve(reader, prepared);
+	assert_int_equal(await(&cluster, insert)->outcome.status, STATUS_OK);
+
+	prepare(attempt(5), TXN(expecting_range("{t}x", "", "", 0), putting("{t}xy", "1")));
+	assert_int_equal(
+		status_of(piece_of(attempt(6), 1, TXN(expecting_range("{t}x", "", "", 0)))), STATUS_TXN_ABORTED);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -1048,6 +1192,12 @@ int main(void)
 		TEST(test_an_intent_ages_while_versions_stand_still),
 		TEST(test_a_reservation_survives_a_restart),
 		TEST(test_the_order_of_locks_does_not_matter),
+		TEST(test_additions_are_written_in_the_order_of_their_versions),
+		TEST(test_additions_with_equal_versions_are_written_together),
+		TEST(test_reads_wait_for_an_overtaken_addition),
+		TEST(test_an_overflow_is_refused_before_the_commit_point),
+		TEST(test_a_range_sees_earlier_entries_of_its_batch),
+		TEST(test_a_prepared_range_admits_no_phantom),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,7 +3,8 @@
 #define DOMICILE_TESTS_UNIT_SERVER_TXN_PARTS_H
 
 #include "wire/command.h"
-#include "wire/txn.h"
+#include "wire/command_add.h"
+#include "wire/txn_range.h"
 
 static inline struct txn_part expecting(const char *key, uint64_t version)
 {
@@ -18,6 +19,30 @@ static inline struct txn_part putting(const char *key, const char *value)
 static inline struct txn_part deleting(const char *key)
 {
 	return (struct txn_part){ .kind = TXN_DELETE, .key = bytes_text(key) };
+}
+
+/* The last 8 results of this function, and of the next, stay valid. */
+static inline struct txn_part adding(const char *key, int64_t amount, int64_t min)
+{
+	static uint8_t buffers[8][ADDITION_SIZE];
+	static unsigned next;
+	const struct addition addition = { amount, min, INT64_MAX, .pad = 0x1234 };
+
+	return (struct txn_part){
+		.kind = TXN_ADD, .key = bytes_text(key), .value = addition_encode(&addition, buffers[next++ % 8])
+	};
+}
+
+/* The range from the prefix to `end` has only `key` with this version, or nothing if that is 0. */
+static inline struct txn_part expecting_range(const char *prefix, const char *end, const char *key, uint64_t version)
+{
+	static uint8_t buffers[8][TXN_RANGE_VALUE_MAX];
+	static unsigned next;
+	struct txn_range range = { .prefix = bytes_text(prefix), .end = bytes_text(end) };
+
+	if (version != 0)
+		txn_range_add_row(&range, bytes_text(key), version);
+	return txn_range_part(&range, buffers[next++ % 8]);
 }
 
 /* It lies in one of a few buffers, each of which the next but seven takes again. */

@@ -146,8 +146,9 @@ static void test_client_messages(void **state)
 		OF_NODE(MESSAGE_REQUEST, .ask = { .operation = OPERATION_SCAN,
 						 .listing = { .before = SLICE("end"), .flags = LISTING_REVERSE } }));
 	MESSAGE("request-export",
-		OF_NODE(MESSAGE_REQUEST, .ask = { .operation = OPERATION_SCAN,
-						 .listing = { .snapshot = 1, .chunk = 2, .flags = LISTING_FLAGS } }));
+		OF_NODE(MESSAGE_REQUEST,
+			.ask = { .operation = OPERATION_SCAN,
+				.listing = { .snapshot = 1, .chunk = 2, .flags = LISTING_FLAGS & ~LISTING_TXN } }));
 	MESSAGE("reply",
 		OF_NODE(MESSAGE_REPLY, .reply = { STATUS_CONFLICT, 11, 12, 13, 14, { 15 }, true, false, true, 2,
 					       sample.scratch.rows, SLICE("detail") }),

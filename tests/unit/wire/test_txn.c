@@ -91,7 +91,7 @@ static void test_what_makes_no_sense(void **state)
 	struct bytes parts = packed(all, ALL, data, sizeof(data));
 	data[0] = 0;
 	assert_int_equal(txn_check(parts), STATUS_INVALID);
-	data[0] = TXN_DELETE + 1;
+	data[0] = TXN_ADD + 1;
 	assert_int_equal(txn_check(parts), STATUS_INVALID);
 	data[0] = TXN_EXPECT;
 	data[1] = 1; /* only a value ends */
