@@ -18,7 +18,7 @@ static bool is_read(const struct workload_call *call)
 
 static uint32_t list_key(const struct workload_call *call, const struct workload_key *key)
 {
-	return call->generation * WORKLOAD_LISTS + key->slot;
+	return call->generation * WORKLOAD_SLOTS + key->slot;
 }
 
 static struct list_txn *add_txn(
@@ -43,7 +43,7 @@ static void record_lists(
 
 	txn->ops = stored->ops;
 	txn->version = result.outcome == WORKLOAD_OK && !is_read(call) ? result.version : 0;
-	for (unsigned i = 0; i < call->key_count && call->keys[i].slot < FIRST_ACCOUNT; i++) {
+	for (unsigned i = 0; i < call->key_count && slot_is_list(call->keys[i].slot); i++) {
 		const struct workload_key *key = &call->keys[i];
 
 		memcpy(stored->lists[i], key->before.numbers, sizeof(stored->lists[i]));
@@ -104,6 +104,26 @@ static void record_register(struct txn_history *history, const struct workload_c
 		.returned = now };
 }
 
+static void record_counters(
+	struct txn_history *history, const struct workload_call *call, struct workload_result result, uint64_t now)
+{
+	history->counter_calls = checked_grow(history->counter_calls, history->counter_count,
+		&history->counter_capacity, sizeof(*history->counter_calls));
+	struct counter_call *recorded = &history->counter_calls[history->counter_count++];
+
+	*recorded = (struct counter_call){ .generation = call->generation,
+		.invoked = call->invoked,
+		.returned = now,
+		.amount = (uint64_t)call->keys[0].amount,
+		.result = result };
+	for (const struct workload_key *key = call->keys;
+		key < call->keys + call->key_count && slot_is_counter(key->slot); key++) {
+		recorded->uses[key->slot - FIRST_COUNTER] = true;
+		recorded->values[key->slot - FIRST_COUNTER] = key->before.counter;
+		recorded->versions[key->slot - FIRST_COUNTER] = key->before.version;
+	}
+}
+
 void txn_history_record(
 	struct txn_history *history, const struct workload_call *call, struct workload_result result, uint64_t now)
 {
@@ -111,14 +131,16 @@ void txn_history_record(
 
 	if (is_read(call) && result.outcome != WORKLOAD_OK)
 		return;
-	if (first < FIRST_ACCOUNT)
+	if (slot_is_counter(first))
+		record_counters(history, call, result, now);
+	if (slot_is_list(first))
 		record_lists(history, call, result, now);
-	if (first < FIRST_ACCOUNT && result.outcome == WORKLOAD_CONFLICT)
+	if (slot_is_list(first) && result.outcome == WORKLOAD_CONFLICT)
 		record_conflict(history, call, result.conflict_key, now);
 	if (first == FIRST_ACCOUNT && call->operation == WORKLOAD_GET_MANY)
 		record_audit(history, call);
 	for (const struct workload_key *key = call->keys; key < call->keys + call->key_count; key++)
-		if (key->slot >= FIRST_REGISTER)
+		if (key->slot >= FIRST_REGISTER && key->slot < FIRST_COUNTER)
 			record_register(history, call, key, result, now);
 }
 
@@ -129,6 +151,7 @@ void txn_history_clear(struct txn_history *history)
 	free(history->txns);
 	free(history->balances);
 	free(history->registers);
+	free(history->counter_calls);
 }
 
 static void print_txn(const struct txn_history *history, size_t position, FILE *out)
@@ -141,7 +164,7 @@ static void print_txn(const struct txn_history *history, size_t position, FILE *
 	fprintf(out, "T%zu: client %" PRIu32 ", %.6f to %.6f s, %s, version %" PRIx64 "\n", position, txn->client,
 		(double)txn->invoked / 1e9, (double)txn->returned / 1e9, outcomes[txn->outcome], txn->version);
 	for (const struct list_op *op = txn->ops; op < txn->ops + txn->op_count; op++) {
-		fprintf(out, "    list %02" PRIu32 "-%" PRIu32, op->key % WORKLOAD_LISTS, op->key / WORKLOAD_LISTS);
+		fprintf(out, "    list %02" PRIu32 "-%" PRIu32, op->key % WORKLOAD_SLOTS, op->key / WORKLOAD_SLOTS);
 		if (op->kind == LIST_APPEND)
 			fprintf(out, " append %" PRIu32, op->element);
 		else if (op->kind == LIST_CONFLICT)
@@ -168,6 +191,64 @@ static void check_registers(struct workload *workload)
 		(double)history->registers[report.operation].invoked / 1e9);
 }
 
+/* Returns what is wrong with one addition's part in a read, or NULL. By `present_ns` the read had begun, or an addition
+ * that it includes had. */
+static const char *check_addition(
+	const struct counter_call *read, const struct counter_call *addition, uint64_t seen, uint64_t present_ns)
+{
+	const bool is_seen = (seen & addition->amount) != 0, succeeded = addition->result.outcome == WORKLOAD_OK;
+
+	if (is_seen && !succeeded && addition->result.outcome != WORKLOAD_UNKNOWN)
+		return "includes an addition that failed";
+	for (unsigned i = 0; i < WORKLOAD_COUNTERS; i++) {
+		if (!read->uses[i])
+			continue;
+		if (((read->values[i] & addition->amount) != 0) != (is_seen && addition->uses[i]))
+			return "includes an addition in the wrong counters";
+		if (!addition->uses[i] || !succeeded)
+			continue;
+		if (is_seen != (addition->result.version <= read->versions[i]))
+			return "is not the sum of the additions up to its version";
+		if (!is_seen && addition->returned < present_ns && read->returned != UINT64_MAX)
+			return "lacks an addition that had been acknowledged";
+	}
+	return NULL;
+}
+
+static const char *check_counter_read(const struct txn_history *history, const struct counter_call *read)
+{
+	const struct counter_call *calls = history->counter_calls, *end = calls + history->counter_count;
+	uint64_t seen = 0, known = 0, present_ns = read->invoked;
+	const char *why = NULL;
+
+	for (unsigned i = 0; i < WORKLOAD_COUNTERS; i++)
+		seen |= read->values[i];
+	for (const struct counter_call *call = calls; call < end; call++) {
+		if (call->generation != read->generation || (seen & call->amount) == 0)
+			continue;
+		known |= call->amount;
+		present_ns = call->invoked > present_ns ? call->invoked : present_ns;
+	}
+	for (const struct counter_call *call = calls; call < end && why == NULL; call++)
+		if (call->generation == read->generation && call->amount != 0)
+			why = check_addition(read, call, seen, present_ns);
+	return seen != known ? "includes an addition twice" : why;
+}
+
+static void check_counters(struct workload *workload)
+{
+	const struct txn_history *history = &workload->history;
+
+	for (const struct counter_call *read = history->counter_calls;
+		read < history->counter_calls + history->counter_count; read++) {
+		const char *why = read->amount == 0 ? check_counter_read(history, read) : NULL;
+
+		if (why != NULL)
+			snprintf(workload->failure, sizeof(workload->failure), "the read of counters at %.6f s %s",
+				(double)read->invoked / 1e9, why);
+	}
+}
+
 const char *workload_check(struct workload *workload, FILE *details)
 {
 	const struct txn_history *history = &workload->history;
@@ -184,6 +265,7 @@ const char *workload_check(struct workload *workload, FILE *details)
 		snprintf(workload->failure, sizeof(workload->failure), "%s", report.text);
 	} else {
 		check_registers(workload);
+		check_counters(workload);
 	}
 	return workload->failure[0] != '\0' ? workload->failure : NULL;
 }

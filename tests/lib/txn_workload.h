@@ -4,9 +4,12 @@
  *   Lists      are appended to under expectations, and checked for strict serializability.
  *   Accounts   hold a constant total. An empty account is deleted, so keys come and go.
  *   Registers  are written blindly, inside and outside transactions, and checked for linearizability.
+ *   Counters   get additions that each set a bit of their own, so a value shows which ones it includes. Level 5.
+ *   Tables     are lists with a key for each element. They are read and expected as ranges, so a phantom shows as an
+ *              anomaly of the lists. Level 5.
  *
  * All clients share what any of them has last seen, so a commit often expects a version that was acknowledged only a
- * moment ago. Every key and value contains WORKLOAD_CANARY and the key's slot in two digits. */
+ * moment ago. Every key, and every value but a counter's, contains WORKLOAD_CANARY and the key's slot in two digits. */
 #ifndef DOMICILE_TESTS_TXN_WORKLOAD_H
 #define DOMICILE_TESTS_TXN_WORKLOAD_H
 
@@ -22,10 +25,12 @@ enum {
 	WORKLOAD_LISTS = 6, /* Slots are numbered in this order. */
 	WORKLOAD_ACCOUNTS = 5,
 	WORKLOAD_REGISTERS = 3,
-	WORKLOAD_SLOTS = WORKLOAD_LISTS + WORKLOAD_ACCOUNTS + WORKLOAD_REGISTERS,
+	WORKLOAD_COUNTERS = 3,
+	WORKLOAD_TABLES = 2,
+	WORKLOAD_SLOTS = WORKLOAD_LISTS + WORKLOAD_ACCOUNTS + WORKLOAD_REGISTERS + WORKLOAD_COUNTERS + WORKLOAD_TABLES,
 	WORKLOAD_TOTAL = 12,
-	WORKLOAD_KEYS_MAX = WORKLOAD_LISTS + 1, /* Per call. */
-	WORKLOAD_LIST_MAX = 24,			/* When a list is full, all lists start again under new keys. */
+	WORKLOAD_KEYS_MAX = WORKLOAD_LISTS + WORKLOAD_TABLES, /* Per call. */
+	WORKLOAD_LIST_MAX = 24, /* When a list is full, all lists start again under new keys. */
 	WORKLOAD_KEY_SIZE = 96,
 	WORKLOAD_VALUE_SIZE = 16 + 11 * WORKLOAD_LIST_MAX,
 };
@@ -41,11 +46,15 @@ enum workload_action {
 	WORKLOAD_AUDIT,
 	WORKLOAD_TOUCH, /* Rewrites one balance unchanged. */
 	WORKLOAD_WRITE_REGISTER,
+	WORKLOAD_ADD,
+	WORKLOAD_READ_COUNTERS,
+	WORKLOAD_INSERT, /* Expects tables, and may write nothing. */
+	WORKLOAD_READ_TABLE,
 };
 
 enum workload_operation {
 	WORKLOAD_GET,
-	WORKLOAD_SCAN, /* With the key as the prefix, which matches no other key. */
+	WORKLOAD_SCAN, /* With the key as the prefix, which matches no other key but a table's rows. */
 	WORKLOAD_GET_MANY,
 	WORKLOAD_PUT,
 	WORKLOAD_CAS,
@@ -54,10 +63,10 @@ enum workload_operation {
 };
 
 enum workload_outcome {
-	WORKLOAD_OK, /* Includes a read of an absent key. */
-	WORKLOAD_CONFLICT,
-	WORKLOAD_ABSENT, /* A DELETE found no key. */
-	WORKLOAD_FAILED, /* It certainly had no effect. */
+	WORKLOAD_OK,	   /* Includes a read of an absent key. */
+	WORKLOAD_CONFLICT, /* Includes an addition that is out of bounds. */
+	WORKLOAD_ABSENT,   /* A DELETE found no key. */
+	WORKLOAD_FAILED,   /* It certainly had no effect. */
 	WORKLOAD_UNKNOWN,
 	WORKLOAD_OUTCOMES,
 };
@@ -66,12 +75,16 @@ enum workload_outcome {
 struct workload_state {
 	uint64_t version;
 	uint32_t length, numbers[WORKLOAD_LIST_MAX];
+	uint64_t row_versions[WORKLOAD_LIST_MAX]; /* Of a table, whose `version` is that of its last row. */
+	uint64_t counter;
 };
 
 struct workload_key {
 	unsigned slot;
 	char name[WORKLOAD_KEY_SIZE];
 	bool expects, puts, deletes;
+	bool is_table;		      /* `name` is a prefix. A put adds the last row of `after`. */
+	int64_t amount, min, max;     /* An addition, unless `amount` is 0. */
 	struct workload_state before; /* What is expected, or what was read. */
 	struct workload_state after;
 	char value[WORKLOAD_VALUE_SIZE];
@@ -101,6 +114,10 @@ struct workload;
 /* Keys start with their slot's prefix, which is borrowed. */
 struct workload *workload_new(uint64_t seed, const char *const prefixes[WORKLOAD_SLOTS]);
 void workload_free(struct workload *workload);
+void workload_use_level_5(struct workload *workload); /* From now on it also chooses calls on counters and tables. */
+/* The key of a table's row. */
+void workload_row_key(const struct workload_key *table, const struct workload_state *state, uint32_t row,
+	char key[WORKLOAD_KEY_SIZE]);
 
 void workload_begin(struct workload *workload, enum workload_action action, uint32_t client, uint64_t now,
 	struct workload_call *call);

@@ -8,7 +8,8 @@
 #include "tests/sim/sim_client.h"
 #include "tests/sim/standing.h"
 #include "tests/sim/txns_internal.h"
-#include "wire/txn.h"
+#include "wire/command_add.h"
+#include "wire/txn_range.h"
 
 enum {
 	CALLS = 12,	    /* Per client, including those that only resolve their pieces. */
@@ -52,7 +53,7 @@ static enum workload_outcome outcome_of(const struct call *call, enum status sta
 		return WORKLOAD_OK;
 	if (status == STATUS_NOT_FOUND && call->work.operation == WORKLOAD_DELETE)
 		return WORKLOAD_ABSENT;
-	if (status == STATUS_CONFLICT)
+	if (status == STATUS_CONFLICT || status == STATUS_OUT_OF_BOUNDS)
 		return WORKLOAD_CONFLICT;
 	return status_maybe_applied(status) ? WORKLOAD_UNKNOWN : WORKLOAD_FAILED;
 }
@@ -98,16 +99,16 @@ static void end_call(struct call *call, enum status status, struct workload_resu
 {
 	struct world *world = run->world;
 	const enum workload_operation operation = call->work.operation;
-	const bool expected = status_retryable(status) || status == STATUS_UNKNOWN_OUTCOME ||
-			      (status == STATUS_STALE_MAP && operation == WORKLOAD_SCAN);
+	const bool expected = status_retryable(status) || status == STATUS_UNKNOWN_OUTCOME;
+	const bool replans = status == STATUS_STALE_MAP && operation == WORKLOAD_SCAN; /* The library would. */
 
 	result.outcome = outcome_of(call, status);
 	world_log(world, "client %u: call of %.6f ends: %s, version %" PRIx64 " %s", call->client->region,
 		(double)call->work.invoked / 1e9, status_name(status), result.version, text);
-	if (result.outcome >= WORKLOAD_FAILED && (call->must_succeed || !expected))
+	if (result.outcome >= WORKLOAD_FAILED && !replans && (call->must_succeed || !expected))
 		world_fail(world, "a call of kind %u failed%s: %s: %s", operation,
 			call->must_succeed ? " on a healthy cluster" : "", status_name(status), text);
-	if (status != STATUS_STALE_MAP) /* The library plans the scan again. */
+	if (!replans)
 		standing_check(world, &(struct standing_request){ .region = call->client->region,
 					      .kind = operation,
 					      .invoked_ns = call->work.invoked,
@@ -226,6 +227,38 @@ static bool keep_row(void *arg, uint32_t position, const struct reply_row *row)
 	return true;
 }
 
+static uint32_t pack_table(const struct workload_key *table, struct packer *packer)
+{
+	struct txn_range range = { .prefix = bytes_text(table->name) };
+	uint8_t encoded[TXN_RANGE_VALUE_MAX];
+	char key[WORKLOAD_KEY_SIZE];
+
+	for (uint32_t row = 0; row < table->before.length; row++) {
+		workload_row_key(table, &table->before, row, key);
+		txn_range_add_row(&range, bytes_text(key), table->before.row_versions[row]);
+	}
+	const struct txn_part condition = txn_range_part(&range, encoded);
+	txn_part_pack(&condition, packer);
+	if (!table->puts)
+		return 1;
+	workload_row_key(table, &table->after, table->before.length, key);
+	txn_part_pack(&(struct txn_part){ .kind = TXN_PUT, .key = bytes_text(key), .value = bytes_text(table->value) },
+		packer);
+	return 2;
+}
+
+static uint32_t pack_addition(const struct workload_key *key, struct packer *packer)
+{
+	const struct addition addition = { key->amount, key->min, key->max, .pad = draw(UINT64_MAX) };
+	uint8_t encoded[ADDITION_SIZE];
+
+	txn_part_pack(
+		&(struct txn_part){
+			.kind = TXN_ADD, .key = bytes_text(key->name), .value = addition_encode(&addition, encoded) },
+		packer);
+	return 1;
+}
+
 static uint32_t pack_parts(const struct workload_key *key, bool reads, struct packer *packer)
 {
 	const struct bytes name = bytes_text(key->name);
@@ -242,6 +275,8 @@ static uint32_t pack_parts(const struct workload_key *key, bool reads, struct pa
 	};
 	uint32_t count = 0;
 
+	if (key->is_table || key->amount != 0)
+		return (key->is_table ? pack_table : pack_addition)(key, packer);
 	for (size_t i = 0; i < sizeof(parts) / sizeof(*parts); i++) {
 		if (parts[i].kind != 0) {
 			txn_part_pack(&parts[i], packer);
@@ -263,6 +298,8 @@ static void start_coordinated(struct call *call)
 		spec.part_count += pack_parts(&call->work.keys[i], reads, &packer);
 	spec.request = (struct operation_spec){ .operation = reads ? OPERATION_GET_MANY : OPERATION_TXN,
 		.value = pack_result(&packer),
+		.only_locks = call->work.keys[0].is_table &&
+			      txn_write_count(pack_result(&packer)) == 0, /* As in dom_txn_check(). */
 		.home = reads ? NULL : txn_home_names[run->first_home],
 		.deadline_ns = call->deadline_ns };
 	void *memory = malloc(coordinator_size(spec.part_count));
@@ -331,7 +368,9 @@ static void start_plain(struct call *call)
 		.home = key->puts ? txn_home_names[run->first_home] : NULL };
 
 	if (spec.operation == OPERATION_SCAN)
-		spec.limit = 2;
+		spec.limit = key->is_table ? SCAN_ROWS_MAX : 2;
+	if (key->is_table)
+		spec.listing.flags = LISTING_TXN;
 	if (spec.operation == OPERATION_SCAN && run->slots[key->slot].subject < 0) {
 		spec.policy = map_binding_of(map, spec.key)->policy;
 		spec.shard = map_shard_of(map, spec.policy, spec.key)->id;

@@ -117,6 +117,8 @@ static bool call_and_wait(struct txn_run *run, enum workload_action action)
 
 bool txns_deal(struct txn_run *run)
 {
+	if (!run->world->knobs.everything && map_feature(world_newest_map(run->world), FEATURE_TXN_RANGES))
+		workload_use_level_5(run->workload);
 	return await(run, clients_busy, 20) && call_and_wait(run, WORKLOAD_DEAL);
 }
 
