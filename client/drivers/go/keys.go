@@ -68,12 +68,17 @@ func (c *Client) GetMany(ctx context.Context, keys []string, opts ...Option) ([]
 		return nil, nil
 	}
 	return do(ctx, c, collect(opts), func(a *arena, o *C.dom_options) *C.dom_call {
-		converted := make([]C.dom_bytes, len(keys))
-		for i, key := range keys {
-			converted[i] = a.key(key)
-		}
-		return C.dom_get_many(c.handle, &converted[0], C.size_t(len(keys)), o)
+		return C.dom_get_many(c.handle, a.keys(keys), C.size_t(len(keys)), o)
 	}, (*reply).entries)
+}
+
+// keys converts at least one key.
+func (a *arena) keys(keys []string) *C.dom_bytes {
+	converted := make([]C.dom_bytes, len(keys))
+	for i, key := range keys {
+		converted[i] = a.key(key)
+	}
+	return &converted[0]
 }
 
 // Put writes a value of up to 1 MiB. Upload takes larger ones.

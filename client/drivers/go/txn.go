@@ -33,7 +33,7 @@ type Txn struct {
 	mu       sync.Mutex
 	ended    bool
 	reads    map[string]Entry
-	requests int                  // Read requests that succeeded. Each saw one instant.
+	instants int                  // The reads have seen at most one state of the keys unless this exceeds 1.
 	expected map[expectation]bool // The arguments of Expect.
 	writes   map[string]txnWrite
 	aliases  map[txnAlias]int64 // The expiry time in milliseconds, or aliasReleased.
@@ -77,6 +77,7 @@ func (c *Client) Transaction(ctx context.Context, fn func(*Txn) error, opts ...O
 	place := c.turns.newTurn(deadline)
 	defer place.leave()
 	var previous expectation
+	var readBefore []string
 	for backoff := firstBackoff; ; {
 		t := &Txn{
 			ctx:      ctx,
@@ -89,7 +90,7 @@ func (c *Client) Transaction(ctx context.Context, fn func(*Txn) error, opts ...O
 			aliases:  map[txnAlias]int64{},
 		}
 		place.attempt.Store(t)
-		result, conflict, err := t.attempt(fn)
+		result, conflict, err := t.attempt(fn, readBefore)
 		if conflict == nil {
 			return result, err
 		}
@@ -98,7 +99,12 @@ func (c *Client) Transaction(ctx context.Context, fn func(*Txn) error, opts ...O
 		if (explicit && failed == previous) || time.Until(deadline) < pause {
 			return WriteResult{}, conflict
 		}
-		previous = failed
+		previous, readBefore = failed, nil
+		for key := range t.reads {
+			if !t.hasWrites() {
+				readBefore = append(readBefore, key)
+			}
+		}
 		if conflict.Key != "" {
 			place.join(true, conflict.Key)
 		}
@@ -120,11 +126,16 @@ func (c *Client) Transaction(ctx context.Context, fn func(*Txn) error, opts ...O
 }
 
 // attempt runs fn once. It returns a conflict only from its own commit or validation, never one that fn returned.
-func (t *Txn) attempt(fn func(*Txn) error) (result WriteResult, conflict *Error, err error) {
+// readBefore are the keys of a run that only read, and lost. This run gets them as of one instant.
+func (t *Txn) attempt(fn func(*Txn) error, readBefore []string) (result WriteResult, conflict *Error, err error) {
+	// If they are too large together, fn reads them itself.
+	if err := t.fetch(readBefore, true); err != nil && !errors.Is(err, ErrTooLarge) {
+		return result, nil, err
+	}
 	fnErr := t.run(fn)
 	if fnErr == nil {
 		result, err = t.commit()
-	} else if t.requests > 1 && !isFinal(fnErr) {
+	} else if t.instants > 1 && !isFinal(fnErr) {
 		err = t.validate(t.readVersions())
 	}
 	if err == nil {
@@ -195,15 +206,8 @@ func (t *Txn) GetMany(keys ...string) ([][]byte, error) {
 	}
 	t.turn.join(false, missing...)
 	t.turn.wait(t.ctx)
-	entries, err := t.fetch(missing)
-	if err != nil {
+	if err := t.fetch(missing, false); err != nil {
 		return nil, err
-	}
-	if len(entries) > 0 {
-		t.requests++
-	}
-	for _, entry := range entries {
-		t.reads[entry.Key] = entry
 	}
 	values := make([][]byte, len(keys))
 	for i, key := range keys {
@@ -327,37 +331,76 @@ func (t *Txn) forReads(o *options) {
 	o.policy, o.readFor = t.options.policy, t.options.readFor
 }
 
-// fetch reads a single key with a plain get, which the nearest replica can answer.
-func (t *Txn) fetch(keys []string) ([]Entry, error) {
-	if len(keys) != 1 {
-		return t.client.GetMany(t.ctx, keys, t.forReads)
+// fetch adds to t.reads. A single key takes a plain get, which the nearest replica can answer.
+func (t *Txn) fetch(keys []string, atOneInstant bool) (err error) {
+	var entries []Entry
+	instants := 1
+	switch {
+	case len(keys) == 0:
+		return nil
+	case len(keys) == 1:
+		entries = make([]Entry, 1)
+		if entries[0], err = t.client.GetEntry(t.ctx, keys[0], t.forReads); errors.Is(err, ErrNotFound) {
+			err = nil
+		}
+	case atOneInstant:
+		entries, err = t.client.GetMany(t.ctx, keys, t.forReads)
+	default:
+		reading := collect([]Option{t.forReads})
+		entries, err = do(t.ctx, t.client, reading, func(a *arena, o *C.dom_options) *C.dom_call {
+			return C.dom_txn_read(t.client.handle, a.keys(keys), C.size_t(len(keys)), o)
+		}, func(r *reply) []Entry {
+			if !r.has(C.DOM_RESULT_SNAPSHOT) {
+				instants = 2
+			}
+			return r.entries()
+		})
 	}
-	entry, err := t.client.GetEntry(t.ctx, keys[0], t.forReads)
-	if errors.Is(err, ErrNotFound) {
-		err = nil
+	if err != nil {
+		return err
 	}
-	return []Entry{entry}, err
+	t.instants += instants
+	for _, entry := range entries {
+		t.reads[entry.Key] = entry
+	}
+	return nil
+}
+
+func (t *Txn) hasWrites() bool {
+	return len(t.writes) > 0 || len(t.aliases) > 0
 }
 
 func (t *Txn) commit() (WriteResult, error) {
 	if t.err != nil {
 		return WriteResult{}, t.err
 	}
-	if len(t.writes) == 0 && len(t.aliases) == 0 {
-		return WriteResult{}, t.validate(t.conditions())
+	if !t.hasWrites() {
+		if conditions := t.conditions(); t.instants > 1 || len(conditions) > len(t.reads) {
+			return WriteResult{}, t.validate(conditions)
+		}
+		return WriteResult{}, nil
 	}
 	o := *t.options
 	o.readFor = nil // The library refuses it on a write.
 	return do(t.ctx, t.client, &o, t.startCommit, (*reply).writeResult)
 }
 
-func (t *Txn) startCommit(a *arena, o *C.dom_options) *C.dom_call {
+// build returns nil if there is no memory.
+func (t *Txn) build(a *arena, expected map[expectation]bool) *C.dom_txn {
 	txn := C.dom_txn_new(t.client.handle)
 	if txn == nil {
 		return nil
 	}
-	for e := range t.conditions() {
+	for e := range expected {
 		C.dom_txn_expect(txn, a.key(e.key), C.uint64_t(e.version))
+	}
+	return txn
+}
+
+func (t *Txn) startCommit(a *arena, o *C.dom_options) *C.dom_call {
+	txn := t.build(a, t.conditions())
+	if txn == nil {
+		return nil
 	}
 	for key, write := range t.writes {
 		switch {
@@ -379,19 +422,13 @@ func (t *Txn) startCommit(a *arena, o *C.dom_options) *C.dom_call {
 	return C.dom_txn_commit(txn, o)
 }
 
-// validate checks versions by reading again, because a commit would need write access.
+// validate checks versions. Unlike a commit, it needs no write access.
 func (t *Txn) validate(expected map[expectation]bool) error {
-	var keys []string
-	var versions []uint64
-	for e := range expected {
-		keys, versions = append(keys, e.key), append(versions, e.version)
-	}
-	entries, err := t.client.GetMany(t.ctx, keys, t.forReads)
-	for i, entry := range entries {
-		if entry.Version != versions[i] {
-			const message = "a key does not have the expected version"
-			return &Error{Status: ErrConflict, Message: message, Key: entry.Key, Version: entry.Version}
+	_, err := do(t.ctx, t.client, collect([]Option{t.forReads}), func(a *arena, o *C.dom_options) *C.dom_call {
+		if txn := t.build(a, expected); txn != nil {
+			return C.dom_txn_check(txn, o)
 		}
-	}
+		return nil
+	}, func(*reply) struct{} { return struct{}{} })
 	return err
 }

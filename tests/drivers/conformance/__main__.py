@@ -12,6 +12,7 @@ import feeds
 import listing
 import options
 import outages
+import transactions
 from adapter import Adapter
 from cluster import OUT
 from driver import Driver, describe, each
@@ -21,12 +22,13 @@ Test = Callable[[list[Driver]], Awaitable[None]]
 
 
 def select_tests(part: str) -> dict[str, Test]:
-    checks = [*api.CHECKS, *counters.CHECKS, *listing.CHECKS, *options.CHECKS, *feeds.CHECKS]
+    checks = [*api.CHECKS, *counters.CHECKS, *transactions.CHECKS, *listing.CHECKS, *options.CHECKS, *feeds.CHECKS]
     cheap: dict[str, Test] = {check.__name__: partial(each, check=check) for check in checks}
     cheap |= {test.__name__: test for test in (outages.replies_are_lost, outages.node_is_unreachable)}
     faults = {"faults": histories_under_faults}
     parts = {"all": cheap | faults, "api": cheap} | {name: {name: test} for name, test in (cheap | faults).items()}
     parts["feeds"] = {check.__name__: cheap[check.__name__] for check in feeds.CHECKS}
+    parts["transactions"] = {name: test for name, test in cheap.items() if "transaction" in name}
     return parts.get(part) or sys.exit(f"PART must be one of: {' '.join(parts)}")
 
 

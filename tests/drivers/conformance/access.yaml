@@ -4,4 +4,5 @@ principals:
   client:demo: { grants: { "": [read, write, home, hold] } }
   client:app: { grants: { "": [read, write] } }
   client:reader: { grants: { "world/": [read] } }
+  client:writer: { grants: { "world/": [write] } }
   client:limited: { rate: 1, burst: 1, grants: { "eu/": [read] } }

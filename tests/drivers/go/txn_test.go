@@ -78,6 +78,7 @@ func TestANestedTransactionDoesNotWaitForTheOuterOnesTurn(t *testing.T) {
 	var seen []byte
 	must(client.Transaction(ctx, func(txn *domicile.Txn) error {
 		if must(txn.GetMany(t.Name()))[0] == nil { // After this conflict, the second run has the turn.
+			is(t, txn.Delete(t.Name()+"other"), nil)
 			return errorOf(client.Put(ctx, t.Name(), value))
 		}
 		return errorOf(client.Transaction(ctx, func(nested *domicile.Txn) (err error) {

@@ -162,6 +162,7 @@ final class ApiTest {
         long started = System.nanoTime();
         Check.equal(Optional.of(key), client.transaction(txn -> {
             if (txn.get(key).isEmpty()) {
+                txn.delete(key + "other");
                 client.put(key, key).await(); // After this conflict, the second run has the turn.
                 return Optional.empty();
             }
@@ -203,6 +204,7 @@ final class ApiTest {
                 Check.fails(DomicileException.TooLarge.class, () -> txn.get(key));
                 client.put(key, key).await();
             }
+            txn.delete(key);
             return runs.incrementAndGet();
         }));
     }

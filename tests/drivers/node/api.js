@@ -168,6 +168,7 @@ test('a nested transaction does not wait for the turn of the outer one', async (
 	const key = 'txn/nested';
 	const started = performance.now();
 	const value = await client.transaction(async (txn) => {
+		txn.delete(`${key}/other`);
 		if (!(await txn.get(key))) return client.put(key, 'x'); // After this conflict, the second run has the turn.
 		return client.transaction((nested) => nested.get(key), { timeoutMs: 60000 });
 	});

@@ -229,6 +229,8 @@ class Request:
     async def step(self, txn: Any, action: str, *words: str) -> None:
         if action == "expect":
             return txn.expect(bytes.fromhex(words[0]), int(words[1]))
+        if action == "add":
+            return txn.add(bytes.fromhex(words[0]), int(words[1]), min=int(words[2]) if words[2:] else None)
         if action == "alias_set" and len(words) == 3:
             return txn.alias_set(*map(bytes.fromhex, words[:2]), expires_at=int(words[2]) / 1000)
         arguments, reads = [bytes.fromhex(word) for word in words], self.reply["reads"]
@@ -240,6 +242,10 @@ class Request:
             txn.put(*arguments, keep_ttl=True)
         elif action == "get_many":
             reads += await result(txn.get_many(arguments))
+        elif action == "scan":
+            reads += [entry.value for entry in await result(txn.scan(arguments[0]))]
+        elif action == "delete_prefix":
+            await result(txn.delete_prefix(arguments[0]))
         elif action in ("put", "delete", "alias_set", "alias_delete"):
             getattr(txn, action)(*arguments)
         elif action == "contend" or (action == "interfere" and self.reply["attempts"] == 1):

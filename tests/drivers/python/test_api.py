@@ -121,6 +121,7 @@ class Api(unittest.TestCase):
     def test_nested_transaction_does_not_wait_for_the_outer_ones_turn(self) -> None:
         def outer(txn: domicile.Transaction) -> object:
             if txn.get(self.key) is None:
+                txn.delete(self.key + "other")
                 return self.db.put(self.key, "x")  # After this conflict, the second run has the turn.
             return self.db.transaction(lambda nested: nested.get(self.key), timeout=60)
 

@@ -9,13 +9,25 @@ jlong NATIVE(get, jlong client, jbyteArray key_array, jobject options)
 	return arguments_end(&args, args.failed ? NULL : dom_get(to_pointer(client), key, &args.options));
 }
 
-jlong NATIVE(getMany, jlong client, jobjectArray key_arrays, jobject options)
+typedef dom_call *keys_operation(dom_client *, const dom_bytes *, size_t, const dom_options *);
+
+static jlong start_with_keys(JNIEnv *env, keys_operation *start, jlong client, jobjectArray key_arrays, jobject options)
 {
 	struct arguments args = arguments_begin(env, options);
 	const dom_bytes *keys = copy_arrays(&args, key_arrays);
 	const size_t count = (size_t)(*env)->GetArrayLength(env, key_arrays);
 
-	return arguments_end(&args, args.failed ? NULL : dom_get_many(to_pointer(client), keys, count, &args.options));
+	return arguments_end(&args, args.failed ? NULL : start(to_pointer(client), keys, count, &args.options));
+}
+
+jlong NATIVE(getMany, jlong client, jobjectArray key_arrays, jobject options)
+{
+	return start_with_keys(env, dom_get_many, client, key_arrays, options);
+}
+
+jlong NATIVE(txnRead, jlong client, jobjectArray key_arrays, jobject options)
+{
+	return start_with_keys(env, dom_txn_read, client, key_arrays, options);
 }
 
 jlong NATIVE(put, jlong client, jbyteArray key_array, jbyteArray value_array, jobject options)
@@ -95,7 +107,9 @@ jlong NATIVE(commit, jlong client, jobjectArray expected_arrays, jlongArray vers
 		else
 			dom_txn_alias_set_expiring(txn, aliases[i], aliases[i + 1], alias_expiries_ms[i / 2]);
 	}
-	return arguments_end(&args, dom_txn_commit(txn, &args.options));
+	const bool has_writes =
+		(*env)->GetArrayLength(env, key_arrays) > 0 || (*env)->GetArrayLength(env, alias_arrays) > 0;
+	return arguments_end(&args, (has_writes ? dom_txn_commit : dom_txn_check)(txn, &args.options));
 }
 
 jlong NATIVE(subjectGet, jlong client, jbyteArray subject_array, jobject options)

@@ -200,7 +200,9 @@ static dom_call *start_subject_release(struct arguments *args, const struct requ
 	return args->failed ? NULL : dom_subject_release(request->client, subject, id, &request->options);
 }
 
-static dom_call *start_get_many(struct arguments *args, const struct request *request)
+typedef dom_call *keys_operation(dom_client *, const dom_bytes *, size_t, const dom_options *);
+
+static dom_call *start_with_keys(keys_operation *start, struct arguments *args, const struct request *request)
 {
 	napi_value list = arguments_next(args);
 	const uint32_t count = read_length(args, list);
@@ -208,7 +210,17 @@ static dom_call *start_get_many(struct arguments *args, const struct request *re
 
 	for (uint32_t i = 0; i < count && !args->failed; i++)
 		keys[i] = read_bytes(args, read_element(args, list, i));
-	return args->failed ? NULL : dom_get_many(request->client, keys, count, &request->options);
+	return args->failed ? NULL : start(request->client, keys, count, &request->options);
+}
+
+static dom_call *start_get_many(struct arguments *args, const struct request *request)
+{
+	return start_with_keys(dom_get_many, args, request);
+}
+
+static dom_call *start_txn_read(struct arguments *args, const struct request *request)
+{
+	return start_with_keys(dom_txn_read, args, request);
 }
 
 static dom_call *start_subject_set_many(struct arguments *args, const struct request *request)
@@ -250,7 +262,9 @@ static void add_step(struct arguments *args, dom_txn *txn, napi_value step)
 		dom_txn_put(txn, key, bytes);
 }
 
-static dom_call *start_commit(struct arguments *args, const struct request *request)
+typedef dom_call *txn_operation(dom_txn *, const dom_options *);
+
+static dom_call *start_with_steps(txn_operation *start, struct arguments *args, const struct request *request)
 {
 	napi_value steps = arguments_next(args);
 	const uint32_t count = read_length(args, steps);
@@ -261,9 +275,19 @@ static dom_call *start_commit(struct arguments *args, const struct request *requ
 	for (uint32_t i = 0; i < count && !args->failed; i++)
 		add_step(args, txn, read_element(args, steps, i));
 	if (!args->failed)
-		return dom_txn_commit(txn, &request->options);
+		return start(txn, &request->options);
 	dom_txn_free(txn);
 	return NULL;
+}
+
+static dom_call *start_commit(struct arguments *args, const struct request *request)
+{
+	return start_with_steps(dom_txn_commit, args, request);
+}
+
+static dom_call *start_txn_check(struct arguments *args, const struct request *request)
+{
+	return start_with_steps(dom_txn_check, args, request);
 }
 
 /* Sessions and watches. */
@@ -488,6 +512,8 @@ static const struct function {
 	{ "getValue", .with_key = dom_get, .form = RESULT_VALUE },
 	{ "get", .with_key = dom_get },
 	{ "getMany", .start = start_get_many },
+	{ "txnRead", .start = start_txn_read },
+	{ "txnCheck", .start = start_txn_check },
 	{ "put", .with_pair = dom_put },
 	{ "cas", .start = start_cas },
 	{ "add", .start = start_add },

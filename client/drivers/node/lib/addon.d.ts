@@ -51,6 +51,8 @@ export interface Addon {
 	getValue: Operation<[key: Bytes]>;
 	get: Operation<[key: Bytes]>;
 	getMany: Operation<[keys: Bytes[]]>;
+	txnRead: Operation<[keys: Bytes[]]>;
+	txnCheck: Operation<[steps: Step[]]>;
 	put: Operation<[key: Bytes, value: Bytes]>;
 	cas: Operation<[key: Bytes, version: bigint, value: Bytes]>;
 	add: Operation<[key: Bytes, amount: bigint, min: bigint, max: bigint]>;

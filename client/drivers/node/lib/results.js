@@ -9,7 +9,7 @@ const { statusError } = require('./native');
 
 // From domicile.h.
 const OK = 0, NOT_FOUND = 1, UNKNOWN_OUTCOME = 6, CLOSED = 13;
-const RESULT_MORE = 1, RESULT_GAP = 2, RESULT_DEGRADED = 4, RESULT_MAYBE_APPLIED = 8;
+const RESULT_MORE = 1, RESULT_GAP = 2, RESULT_DEGRADED = 4, RESULT_MAYBE_APPLIED = 8, RESULT_SNAPSHOT = 16;
 const ROW_GONE = 1, ROW_LARGE = 2, ROW_EVENT_SHIFT = 8;
 const SUBJECT_STATES = /** @type {const} */ ([null, 'settled', 'moving', 'erasing', 'unknown']);
 
@@ -66,6 +66,7 @@ class Result {
 		this.gap = (flags & RESULT_GAP) !== 0;
 		this.degraded = (flags & RESULT_DEGRADED) !== 0;
 		this.maybeApplied = (flags & RESULT_MAYBE_APPLIED) !== 0;
+		this.isSnapshot = (flags & RESULT_SNAPSHOT) !== 0;
 		this.rows = rows;
 		this.version = version;
 		this.stalenessMs = stalenessMs;

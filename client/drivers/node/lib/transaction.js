@@ -46,7 +46,8 @@ class Transaction {
 	#turn;
 	/** @type {Map<string, { key: Buffer, version: bigint, entry: api.Entry | null }>} Each key's first read. */
 	#reads = new Map();
-	#readRequests = 0;
+	/** The reads have seen at most one state of the keys unless this exceeds 1. */
+	#instants = 0;
 	/** @type {Step[]} The calls of expect(). */
 	#explicit = [];
 	/** @type {Map<string, Step>} */
@@ -91,7 +92,7 @@ class Transaction {
 	async #values(keys) {
 		const copies = validate.keys(keys).map((key) => this.#useKey(key));
 		const writes = copies.map((key) => this.#writes.get(idOf(key)));
-		await this.#fetch(copies.filter((key, i) => !writes[i] && !this.#reads.has(idOf(key))));
+		await this.#fetch(native.txnRead, copies.filter((key, i) => !writes[i] && !this.#reads.has(idOf(key))));
 		return copies.map((key, i) => {
 			const value = (writes[i] ?? this.#reads.get(idOf(key))?.entry)?.value;
 			if (value === null) throw new TooLargeError('a value exceeds 1 MiB; read it with download()');
@@ -151,21 +152,24 @@ class Transaction {
 		else if (earlier.version !== version) this.#contradicted = key;
 	}
 
-	/** Reads as of one instant. An absent key has no row, or one with version 0. @param {Buffer[]} keys */
-	async #read(keys) {
-		if (keys.length > 1) return (await this.#channel.call(native.getMany, this.#readOptions, keys)).check();
+	/**
+	 * An absent key has no row, or one with version 0.
+	 * @param {typeof native.getMany} start @param {Buffer[]} keys
+	 */
+	async #read(start, keys) {
+		if (keys.length > 1) return (await this.#channel.call(start, this.#readOptions, keys)).check();
 		const result = await this.#channel.call(native.get, this.#readOptions, keys[0]);
 		if (!result.rows[0]?.large && !result.found()) result.rows = [];
 		return result;
 	}
 
-	/** @param {Buffer[]} keys */
-	async #fetch(keys) {
+	/** @param {typeof native.getMany} start @param {Buffer[]} keys */
+	async #fetch(start, keys) {
 		if (keys.length === 0) return;
 		const waiting = this.#turn.beforeRead(keys.map(idOf));
 		if (waiting) await waiting;
-		const result = await this.#read(keys);
-		this.#readRequests++;
+		const result = await this.#read(start, keys);
+		this.#instants += keys.length === 1 || result.isSnapshot ? 1 : 2;
 		keys.forEach((key, i) => {
 			if (this.#reads.has(idOf(key))) return; // A concurrent read came first.
 			const entry = result.rows[i] ? result.toEntry(result.rows[i]) : null;
@@ -175,13 +179,13 @@ class Transaction {
 		});
 	}
 
-	/** Checks expectations with read access alone. @param {Step[]} expectations */
+	/** Unlike a commit, this needs no write access. @param {Step[]} expectations */
 	async #verify(expectations) {
-		const { rows } = await this.#read(expectations.map(({ key }) => key));
-		expectations.forEach(({ key, version }, i) => {
-			const current = rows[i]?.version ?? 0n;
-			if (current !== version) throw conflict(key, current);
-		});
+		(await this.#channel.call(native.txnCheck, this.#readOptions, expectations)).check();
+	}
+
+	#hasWrites() {
+		return this.#writes.size > 0 || this.#aliases.size > 0;
 	}
 
 	/** @param {validate.CallOptions} options */
@@ -189,13 +193,13 @@ class Transaction {
 		const expectations = [...this.#expectations.values()];
 		if (this.#contradicted) {
 			const key = this.#contradicted;
-			throw conflict(key, (await this.#read([key])).rows[0]?.version ?? 0n);
+			throw conflict(key, (await this.#read(native.getMany, [key])).rows[0]?.version ?? 0n);
 		}
-		if (this.#writes.size > 0 || this.#aliases.size > 0) {
+		if (this.#hasWrites()) {
 			const steps = [...expectations, ...this.#writes.values(), ...this.#aliases.values()];
 			const commitOptions = { ...options, readFor: undefined }; // The library refuses it on a write.
 			this.committed = (await this.#channel.call(native.commit, commitOptions, steps)).check().toWriteResult();
-		} else if (expectations.length > 0) {
+		} else if (this.#instants > 1 || expectations.length > this.#reads.size) {
 			await this.#verify(expectations);
 		}
 	}
@@ -213,7 +217,7 @@ class Transaction {
 
 	/** The function may have thrown only because its reads were from different instants. @param {unknown} thrown */
 	async #verifyReadsAfter(thrown) {
-		if (this.#readRequests < 2 || this.#readOptions.signal?.aborted || forbidsRerun(thrown)) return;
+		if (this.#instants < 2 || this.#readOptions.signal?.aborted || forbidsRerun(thrown)) return;
 		await this.#verify([...this.#reads.values()]).catch((error) => {
 			throw Object.assign(error, { cause: thrown });
 		});
@@ -231,9 +235,15 @@ class Transaction {
 	 * Returns the function's outcome. Throws only if the commit or the check of the reads fails.
 	 * @template T
 	 * @param {(txn: api.Transaction) => T | Promise<T>} body @param {validate.CallOptions} options
+	 * @param {Buffer[]} readBefore The keys of a run that only read, and lost. This run gets them as of one instant.
 	 * @returns {Promise<{ value: T } | { thrown: unknown }>}
 	 */
-	async #attempt(body, options) {
+	async #attempt(body, options, readBefore) {
+		if (readBefore.length > 0) {
+			await this.#fetch(native.getMany, readBefore).catch((error) => {
+				if (!(error instanceof TooLargeError)) throw error; // The function reads them itself.
+			});
+		}
 		let outcome;
 		try {
 			outcome = { value: await body(this) };
@@ -271,18 +281,21 @@ class Transaction {
 	 */
 	static async #repeat(channel, body, options, turn, deadline) {
 		let failedBefore;
+		/** @type {Buffer[]} */
+		let readBefore = [];
 		for (let backoffMs = BACKOFF_FIRST_MS; ; backoffMs = Math.min(2 * backoffMs, BACKOFF_MAX_MS)) {
 			throwIfAborted(options.signal);
 			const txn = new Transaction(channel, options, turn);
 			let outcome;
 			try {
-				outcome = await txn.#attempt(body, options);
+				outcome = await txn.#attempt(body, options, readBefore);
 			} catch (error) {
 				const pauseMs = Math.random() * backoffMs;
 				if (!(error instanceof ConflictError) || performance.now() + pauseMs >= deadline) throw error;
 				const failed = txn.#failedExpect(error);
 				if (failed && failed === failedBefore) throw error;
 				failedBefore = failed;
+				readBefore = txn.#hasWrites() ? [] : [...txn.#reads.values()].map(({ key }) => key);
 				const waiting = turn.take(error.key ? idOf(error.key) : undefined);
 				await (waiting ?? unlessAborted(sleep(pauseMs), options.signal));
 				if (waiting && performance.now() >= deadline) throw error;

@@ -62,6 +62,14 @@ def as_integer(name: str, number: object, low: int = 0, high: int = UINT64_MAX) 
     return number
 
 
+def as_addition(amount: object, low: object, high: object) -> tuple[int, int, int]:
+    """Returns the amount and both bounds."""
+    lowest = -INT64_MAX - 1
+    return (as_integer("amount", amount, lowest, INT64_MAX),
+            lowest if low is None else as_integer("min", low, lowest, INT64_MAX),
+            INT64_MAX if high is None else as_integer("max", high, lowest, INT64_MAX))
+
+
 def duration_ms(name: str, duration: object, high: int = UINT32_MAX) -> int:
     if duration is None:
         return 0

@@ -241,7 +241,10 @@ class Transaction:
 
     get = _blocking(AsyncTransaction.get)
     get_many = _blocking(AsyncTransaction.get_many)
+    scan = _blocking(AsyncTransaction.scan)
+    delete_prefix = _blocking(AsyncTransaction.delete_prefix)
     put = _forwarded(AsyncTransaction.put)
+    add = _forwarded(AsyncTransaction.add)
     delete = _forwarded(AsyncTransaction.delete)
     expect = _forwarded(AsyncTransaction.expect)
     alias_set = _forwarded(AsyncTransaction.alias_set)

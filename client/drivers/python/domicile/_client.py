@@ -5,7 +5,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mappin
 from typing import TYPE_CHECKING, TypeVar
 
 from . import _native
-from ._arguments import (INT64_MAX, UINT64_MAX, Data, Duration, Instant, as_bytes, as_flag, as_integer, as_keys,
+from ._arguments import (UINT64_MAX, Data, Duration, Instant, as_addition, as_bytes, as_flag, as_integer, as_keys,
                          as_optional_text, as_text, duration_ms, expiry_ms)
 from ._connection import Connection, ConnectOptions, Endpoints, Pem, parse_settings
 from ._errors import Error, NotFoundError, make_error
@@ -77,10 +77,7 @@ class AsyncClient:
     async def add(self, key: Data, amount: int = 1, *, min: int | None = None, max: int | None = None,
                   **options: Unpack[PutOptions]) -> int:
         """Adds to a counter atomically and returns the sum, or raises OutOfBoundsError. A key keeps its TTL."""
-        lowest = -INT64_MAX - 1
-        call = _native.add(await self._handle(), as_bytes(key), as_integer("amount", amount, lowest, INT64_MAX),
-                           lowest if min is None else as_integer("min", min, lowest, INT64_MAX),
-                           INT64_MAX if max is None else as_integer("max", max, lowest, INT64_MAX),
+        call = _native.add(await self._handle(), as_bytes(key), *as_addition(amount, min, max),
                            encode_options(options, PutOptions))
         return int(value_of(check(await self._wait(call, writes=True))) or 0)
 

@@ -105,6 +105,7 @@ class ReplacedError(Error):
 class OutOfBoundsError(Error):
     """The sum of add() would have passed a bound or overflowed, so nothing was changed."""
     status = 21
+    key: bytes = b""
     value: int = 0  # The counter's current value.
 
 

@@ -70,6 +70,7 @@ class Result(NamedTuple):
     home: str
     destination: str
     receipt: bytes
+    is_snapshot: bool
 
 
 def result_of(call: _native.Call) -> Result:
@@ -83,7 +84,7 @@ def error_of(call: _native.Call) -> Error:
     if isinstance(error, ConflictError):
         error.key, error.version = result.key or None, result.version
     if isinstance(error, OutOfBoundsError):
-        error.value = int(entries_of(call)[0].value or 0)
+        error.key, error.value = result.key, int(entries_of(call)[0].value or 0)
     return error
 
 

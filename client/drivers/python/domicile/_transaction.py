@@ -2,18 +2,21 @@
 from __future__ import annotations
 
 import builtins
+import contextlib
 import random
+import re
 import sys
 import time
-from collections.abc import Awaitable, Callable, Iterable
+from collections.abc import Awaitable, Callable, Iterable, Iterator
 from typing import TypeVar
 
 from . import _native
-from ._arguments import INT64_MAX, Data, Instant, as_bytes, as_flag, as_integer, as_keys, duration_ms, expiry_ms
+from ._arguments import (INT64_MAX, UINT32_MAX, Data, Instant, as_addition, as_bytes, as_flag, as_integer, as_keys,
+                         duration_ms, expiry_ms)
 from ._connection import Connection
-from ._errors import CancelledError, ClosedError, ConflictError, Error, InvalidError
+from ._errors import CancelledError, ClosedError, ConflictError, Error, InvalidError, TooLargeError
 from ._options import ReadForOptions, TransactionOptions, encode_options
-from ._results import Entry, WriteResult, check, entries_of, entry_of, small_value, write_result_of
+from ._results import Entry, WriteResult, check, entries_of, entry_of, result_of, small_value, write_result_of
 from ._turns import Turn, Turns
 
 T = TypeVar("T")
@@ -23,18 +26,25 @@ _DEFAULT_EXPIRY = -1  # As the options of the commit say.
 _KEEP_TTL = INT64_MAX  # DOM_KEEP_TTL
 _RELEASED = -1  # As the expiry time of an alias.
 _LOST_ALIAS = (b"", 0)  # No key is empty.
+_COUNTER = re.compile(rb"0|-?[1-9][0-9]{0,18}")
 _jitter = random.SystemRandom()  # Leaves the application's seeded sequence alone.
+
+
+async def _read(connection: Connection, start: Callable[..., _native.Call], keys: list[bytes],
+                options: _native.Options) -> tuple[list[Entry | None], bool]:
+    """Also returns whether the entries are of one instant."""
+    if not keys:
+        return [], True
+    handle = await connection.handle()
+    if len(keys) == 1:
+        return [entry_of(await connection.waiter.wait(_native.get(handle, keys[0], options)))], True
+    call = check(await connection.waiter.wait(start(handle, keys, options)))
+    return [entry if entry.version else None for entry in entries_of(call)], result_of(call).is_snapshot
 
 
 async def read_entries(connection: Connection, keys: list[bytes], options: _native.Options) -> list[Entry | None]:
     """Reads the keys as of one instant."""
-    if not keys:
-        return []
-    handle = await connection.handle()
-    if len(keys) == 1:
-        return [entry_of(await connection.waiter.wait(_native.get(handle, keys[0], options)))]
-    call = await connection.waiter.wait(_native.get_many(handle, keys, options))
-    return [entry if entry.version else None for entry in entries_of(check(call))]
+    return (await _read(connection, _native.get_many, keys, options))[0]
 
 
 def _forbids_rerun(raised: BaseException, unrelated: BaseException | None) -> bool:
@@ -61,9 +71,11 @@ class AsyncTransaction:
         self._read_options = read_options
         self._turn = turn
         self._reads: dict[bytes, Entry | None] = {}
-        self._read_requests = 0
+        self._ranges = b""  # The conditions of all scans.
+        self._instants = 0  # The reads have seen at most one state of the keys unless this exceeds 1.
         self._expectations: set[tuple[bytes, int]] = set()  # The calls of expect().
         self._writes: dict[bytes, tuple[bytes | None, int]] = {}  # Value (None deletes) and expiry in ms.
+        self._additions: dict[bytes, list[tuple[int, int, int]]] = {}  # Amounts and bounds.
         self._aliases: dict[tuple[bytes, bytes], int] = {}  # The expiry in ms, by alias and subject.
         self._ended = False
         self._open_reads = 0
@@ -75,21 +87,41 @@ class AsyncTransaction:
         return (await self.get_many([key]))[0]
 
     async def get_many(self, keys: Iterable[Data]) -> list[bytes | None]:
-        """Like get(), with one request for all keys."""
-        self._check_open()
+        """Like get(), in one round trip for all keys."""
         wanted = as_keys(keys)
-        unread = [key for key in dict.fromkeys(wanted) if key not in self._reads and key not in self._writes]
-        self._open_reads += 1
-        try:
-            await self._turn.before_read(unread)
-            entries = await read_entries(self._connection, unread, self._read_options)
-        finally:
-            self._open_reads -= 1
-        for key, entry in zip(unread, entries):
-            self._reads.setdefault(key, entry)  # Another task may have read it meanwhile.
+        await self._fetch(_native.txn_read, wanted)
+        return [self._value_of(key) for key in wanted]
+
+    async def scan(self, prefix: Data, limit: int | None = None, *, start: Data = b"", end: Data = b"",
+                   reverse: bool = False, keys_only: bool = False) -> list[Entry]:
+        """Returns the keys with a prefix that lies within one subject or {tag}, from `start` and before `end`. The
+        transaction commits only if no key has entered, left or changed in what was read.
+        """
+        prefix = as_bytes(prefix)
+        bounds = as_bytes(start), as_bytes(end), 0 if limit is None else as_integer("limit", limit, 1, UINT32_MAX)
+        flags = as_flag("reverse", reverse), as_flag("keys_only", keys_only)
+        with self._reading():
+            await self._turn.before_read([prefix])
+            handle = await self._connection.handle()
+            steps: _native.Steps = ([], b"", *self._writes_under(prefix), [])
+            call = _native.txn_scan(handle, steps, prefix, *bounds, *flags, self._read_options)
+            check(await self._connection.waiter.wait(call))
+        self._ranges += _native.call_condition(call)
+        self._instants += 1 if result_of(call).is_snapshot else 2
+        return entries_of(call)
+
+    async def delete_prefix(self, prefix: Data, limit: int | None = None, *, start: Data = b"", end: Data = b"",
+                            reverse: bool = False) -> int:
+        """Deletes at the commit what scan() would return, and returns how many keys that is."""
+        entries = await self.scan(prefix, limit, start=start, end=end, reverse=reverse, keys_only=True)
+        for entry in entries:
+            self.delete(entry.key)
+        return len(entries)
+
+    def add(self, key: Data, amount: int = 1, *, min: int | None = None, max: int | None = None) -> None:
+        """Adds to a counter at the commit, without reading it. The commit may raise OutOfBoundsError."""
         self._check_open()
-        self._read_requests += bool(unread)
-        return [self._writes[key][0] if key in self._writes else small_value(self._reads[key]) for key in wanted]
+        self._additions.setdefault(as_bytes(key), []).append(as_addition(amount, min, max))
 
     def put(self, key: Data, value: Data, *, expires_at: Instant | None = None, keep_ttl: bool = False) -> None:
         """Writes at the commit. `expires_at` overrides the transaction's expiry options for this key. With
@@ -126,6 +158,42 @@ class AsyncTransaction:
             self._used_late = True
             raise InvalidError("the transaction has ended; use it only inside its function")
 
+    @contextlib.contextmanager
+    def _reading(self) -> Iterator[None]:
+        self._check_open()
+        self._open_reads += 1
+        try:
+            yield
+        finally:
+            self._open_reads -= 1
+        self._check_open()
+
+    async def _fetch(self, start: Callable[..., _native.Call], keys: list[bytes]) -> None:
+        unread = [key for key in dict.fromkeys(keys) if key not in self._reads and key not in self._writes]
+        with self._reading():
+            await self._turn.before_read(unread)
+            entries, is_snapshot = await _read(self._connection, start, unread, self._read_options)
+        for key, entry in zip(unread, entries):
+            self._reads.setdefault(key, entry)  # Another task may have read it meanwhile.
+        self._instants += bool(unread) + (not is_snapshot)
+
+    def _value_of(self, key: bytes) -> bytes | None:
+        value = self._writes[key][0] if key in self._writes else small_value(self._reads[key])
+        if key not in self._additions:
+            return value
+        if value is not None and not _COUNTER.fullmatch(value):
+            raise InvalidError("the transaction adds to a key whose value is not a 64-bit decimal integer")
+        return b"%d" % (int(value or 0) + sum(amount for amount, _, _ in self._additions[key]))
+
+    def _writes_under(self, prefix: bytes) -> tuple[list[tuple[bytes, tuple[bytes | None, int]]],
+                                                    list[tuple[bytes, int, int, int]]]:
+        return ([write for write in self._writes.items() if write[0].startswith(prefix)],
+                [(key, *addition) for key, additions in self._additions.items() if key.startswith(prefix)
+                 for addition in additions])
+
+    def _has_writes(self) -> bool:
+        return bool(self._writes or self._additions or self._aliases)
+
     def _versions_read(self) -> set[tuple[bytes, int]]:
         return {(key, entry.version if entry else 0) for key, entry in self._reads.items()}
 
@@ -135,15 +203,20 @@ class AsyncTransaction:
             return {_LOST_ALIAS}
         return {pair for pair in self._expectations if pair[0] == conflict.key and pair[1] != conflict.version}
 
-    async def _attempt(self, function: Callable[[AsyncTransaction], Awaitable[T]], options: _native.Options) -> T:
+    async def _attempt(self, function: Callable[[AsyncTransaction], Awaitable[T]], options: _native.Options,
+                       read_before: list[bytes]) -> T:
+        """`read_before` are the keys of a run that only read, and lost. This run gets them as of one instant."""
         handled_by_caller = sys.exc_info()[1]
+        if read_before:
+            with contextlib.suppress(TooLargeError):  # The function then reads them itself.
+                await self._fetch(_native.get_many, read_before)
         try:
             try:
                 value = await function(self)
             finally:
                 self._ended = True
         except Exception as raised:
-            if self._read_requests > 1 and not _forbids_rerun(raised, handled_by_caller):
+            if self._instants > 1 and not _forbids_rerun(raised, handled_by_caller):
                 await self._validate_reads_after(raised)
             self._function_failed = True
             raise
@@ -167,21 +240,19 @@ class AsyncTransaction:
 
     async def _commit(self, options: _native.Options) -> None:
         expectations = sorted(self._expectations | self._versions_read())
-        if not self._writes and not self._aliases:
-            return await self._validate(expectations)
-        writes, aliases = list(self._writes.items()), list(self._aliases.items())
-        call = _native.commit(await self._connection.handle(), expectations, writes, aliases, options)
-        self.result = write_result_of(await self._connection.waiter.wait(call, writes=True))
+        if self._has_writes():
+            steps: _native.Steps = (expectations, self._ranges, *self._writes_under(b""), list(self._aliases.items()))
+            call = _native.commit(await self._connection.handle(), steps, options)
+            self.result = write_result_of(await self._connection.waiter.wait(call, writes=True))
+        elif self._instants > 1 or not self._expectations <= self._versions_read():
+            await self._validate(expectations)
 
     async def _validate(self, expectations: list[tuple[bytes, int]]) -> None:
         """Unlike a commit, this needs no write access."""
-        entries = await read_entries(self._connection, [key for key, _ in expectations], self._read_options)
-        for (key, expected), entry in zip(expectations, entries):
-            version = entry.version if entry else 0
-            if version != expected:
-                conflict = ConflictError(f"a key has version {version}, but the transaction expected {expected}")
-                conflict.key, conflict.version = key, version
-                raise conflict
+        if expectations or self._ranges:
+            steps: _native.Steps = (expectations, self._ranges, [], [], [])
+            call = _native.commit(await self._connection.handle(), steps, self._read_options)
+            check(await self._connection.waiter.wait(call))
 
 
 async def run_transaction(connection: Connection, turns: Turns, function: Callable[[AsyncTransaction], Awaitable[T]],
@@ -193,12 +264,13 @@ async def run_transaction(connection: Connection, turns: Turns, function: Callab
     deadline = time.monotonic() + timeout_ms / 1000
     backoff = _BACKOFF_FIRST_SECONDS
     failed_before: set[tuple[bytes, int]] = set()
+    read_before: list[bytes] = []
     turn = Turn(turns, connection.waiter, deadline)
     try:
         while True:
             transaction = turn.attempt = AsyncTransaction(connection, read_options, turn)
             try:
-                return await transaction._attempt(function, commit_options)
+                return await transaction._attempt(function, commit_options, read_before)
             except ConflictError as error:
                 conflict = error
             left = deadline - time.monotonic()
@@ -206,6 +278,7 @@ async def run_transaction(connection: Connection, turns: Turns, function: Callab
             if transaction._function_failed or left <= 0 or failed & failed_before:
                 raise conflict
             failed_before = failed
+            read_before = [] if transaction._has_writes() else list(transaction._reads)
             if not await turn.take(conflict.key):
                 await connection.waiter.sleep(min(_jitter.uniform(0, backoff), left))
                 backoff = min(2 * backoff, _BACKOFF_MAX_SECONDS)

@@ -83,12 +83,12 @@ static PyObject *call_result(PyObject *Py_UNUSED(module), PyObject *capsule)
 	if (!to_call(capsule, &call))
 		return NULL;
 	dom_call_result(call, &result);
-	return Py_BuildValue("iNNKNNNNNsNNN", result.status, from_text(result.message),
+	return Py_BuildValue("iNNKNNNNNsNNNN", result.status, from_text(result.message),
 		from_bytes(dom_call_key(call, 0)), (unsigned long long)result.version, from_text(result.served_by),
 		from_flag(result.flags, DOM_RESULT_MORE), from_flag(result.flags, DOM_RESULT_GAP),
 		from_flag(result.flags, DOM_RESULT_DEGRADED), from_flag(result.flags, DOM_RESULT_MAYBE_APPLIED),
 		dom_subject_state_name(result.subject_state), from_text(result.home), from_text(result.destination),
-		from_bytes(result.receipt));
+		from_bytes(result.receipt), from_flag(result.flags, DOM_RESULT_SNAPSHOT));
 }
 
 static PyObject *from_row(const dom_call *call, const dom_row *row, PyObject *served_by)
@@ -138,6 +138,13 @@ static PyObject *from_row_status(const dom_call *call, size_t row)
 static PyObject *call_row_statuses(PyObject *Py_UNUSED(module), PyObject *capsule)
 {
 	return from_each_row(capsule, from_row_status);
+}
+
+static PyObject *call_condition(PyObject *Py_UNUSED(module), PyObject *capsule)
+{
+	dom_call *call;
+
+	return to_call(capsule, &call) ? from_bytes(dom_call_condition(call)) : NULL;
 }
 
 static PyObject *call_cursor(PyObject *Py_UNUSED(module), PyObject *capsule)
@@ -268,6 +275,7 @@ PyMethodDef call_functions[] = {
 	{ "call_result", call_result, METH_O, NULL },
 	{ "call_rows", call_rows, METH_O, NULL },
 	{ "call_row_statuses", call_row_statuses, METH_O, NULL },
+	{ "call_condition", call_condition, METH_O, NULL },
 	{ "call_cursor", call_cursor, METH_O, NULL },
 	{ "status_retryable", status_retryable, METH_VARARGS, NULL },
 	{ "queue_new", queue_new, METH_NOARGS, NULL },

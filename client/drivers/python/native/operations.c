@@ -152,7 +152,9 @@ static void *to_array(PyObject *list, size_t item_size, int (*convert)(PyObject 
 	return array;
 }
 
-static PyObject *get_many(PyObject *Py_UNUSED(module), PyObject *args)
+typedef dom_call *keys_operation(dom_client *, const dom_bytes *, size_t, const dom_options *);
+
+static PyObject *start_with_keys(keys_operation *start, PyObject *args)
 {
 	dom_client *client;
 	PyObject *list;
@@ -163,9 +165,19 @@ static PyObject *get_many(PyObject *Py_UNUSED(module), PyObject *args)
 	dom_bytes *keys = to_array(list, sizeof(*keys), to_bytes);
 	if (keys == NULL)
 		return NULL;
-	dom_call *call = dom_get_many(client, keys, (size_t)PyList_Size(list), &options);
+	dom_call *call = start(client, keys, (size_t)PyList_Size(list), &options);
 	free(keys);
 	return wrap_call(call);
+}
+
+static PyObject *get_many(PyObject *Py_UNUSED(module), PyObject *args)
+{
+	return start_with_keys(dom_get_many, args);
+}
+
+static PyObject *txn_read(PyObject *Py_UNUSED(module), PyObject *args)
+{
+	return start_with_keys(dom_txn_read, args);
 }
 
 static bool add_expectations(dom_txn *txn, PyObject *list)
@@ -221,22 +233,76 @@ static bool add_aliases(dom_txn *txn, PyObject *list)
 	return true;
 }
 
+static bool add_additions(dom_txn *txn, PyObject *list)
+{
+	for (Py_ssize_t i = 0; i < PyList_Size(list); i++) {
+		dom_bytes key;
+		long long amount, min, max;
+
+		if (!PyArg_ParseTuple(PyList_GetItem(list, i), "O&LLL", to_bytes, &key, &amount, &min, &max))
+			return false;
+		dom_txn_add(txn, key, amount, min, max);
+	}
+	return true;
+}
+
+/* Builds a transaction from a _native.Steps. NULL: an exception is set. */
+static dom_txn *build_txn(dom_client *client, PyObject *steps, bool *has_writes)
+{
+	PyObject *expectations, *writes, *additions, *aliases;
+	dom_bytes ranges;
+
+	if (!PyArg_ParseTuple(steps, "O!O&O!O!O!", &PyList_Type, &expectations, to_bytes, &ranges, &PyList_Type,
+		    &writes, &PyList_Type, &additions, &PyList_Type, &aliases))
+		return NULL;
+	*has_writes = PyList_Size(writes) + PyList_Size(additions) + PyList_Size(aliases) > 0;
+	dom_txn *txn = dom_txn_new(client);
+	if (txn == NULL) {
+		PyErr_NoMemory();
+		return NULL;
+	}
+	dom_txn_expect_range(txn, ranges);
+	if (add_expectations(txn, expectations) && add_writes(txn, writes) && add_additions(txn, additions) &&
+		add_aliases(txn, aliases))
+		return txn;
+	dom_txn_free(txn);
+	return NULL;
+}
+
+/* A transaction without writes is only checked, and takes a read's options. */
 static PyObject *commit(PyObject *Py_UNUSED(module), PyObject *args)
 {
 	dom_client *client;
-	PyObject *expectations, *writes, *aliases;
+	PyObject *steps;
 	dom_options options;
+	bool has_writes;
 
-	if (!PyArg_ParseTuple(args, "O&O!O!O!O&", to_client, &client, &PyList_Type, &expectations, &PyList_Type,
-		    &writes, &PyList_Type, &aliases, to_options, &options))
+	if (!PyArg_ParseTuple(args, "O&O!O&", to_client, &client, &PyTuple_Type, &steps, to_options, &options))
 		return NULL;
-	dom_txn *txn = dom_txn_new(client);
+	dom_txn *txn = build_txn(client, steps, &has_writes);
+	return txn != NULL ? wrap_call((has_writes ? dom_txn_commit : dom_txn_check)(txn, &options)) : NULL;
+}
+
+static PyObject *txn_scan(PyObject *Py_UNUSED(module), PyObject *args)
+{
+	dom_client *client;
+	PyObject *steps;
+	dom_range range = { .size = sizeof(range) };
+	int reverse, keys_only;
+	dom_options options;
+	bool has_writes;
+
+	if (!PyArg_ParseTuple(args, "O&O!O&O&O&IppO&", to_client, &client, &PyTuple_Type, &steps, to_bytes,
+		    &range.prefix, to_bytes, &range.start, to_bytes, &range.end, &range.limit, &reverse, &keys_only,
+		    to_options, &options))
+		return NULL;
+	range.flags = (reverse ? DOM_RANGE_REVERSE : 0) | (keys_only ? DOM_RANGE_KEYS_ONLY : 0);
+	dom_txn *txn = build_txn(client, steps, &has_writes);
 	if (txn == NULL)
-		return PyErr_NoMemory();
-	if (add_expectations(txn, expectations) && add_writes(txn, writes) && add_aliases(txn, aliases))
-		return wrap_call(dom_txn_commit(txn, &options));
+		return NULL;
+	dom_call *call = dom_txn_scan(txn, &range, &options);
 	dom_txn_free(txn);
-	return NULL;
+	return wrap_call(call);
 }
 
 static int to_subject_home(PyObject *object, void *out)
@@ -365,6 +431,8 @@ PyMethodDef operation_functions[] = {
 	{ "scan", scan, METH_VARARGS, NULL },
 	{ "erase", erase, METH_VARARGS, NULL },
 	{ "get_many", get_many, METH_VARARGS, NULL },
+	{ "txn_read", txn_read, METH_VARARGS, NULL },
+	{ "txn_scan", txn_scan, METH_VARARGS, NULL },
 	{ "commit", commit, METH_VARARGS, NULL },
 	{ "subject_set_many", subject_set_many, METH_VARARGS, NULL },
 	{ "subject_set", subject_set, METH_VARARGS, NULL },

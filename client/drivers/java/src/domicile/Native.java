@@ -51,6 +51,7 @@ final class Native {
 
     static native long get(long client, byte[] key, CallOptions options);
     static native long getMany(long client, byte[][] keys, CallOptions options);
+    static native long txnRead(long client, byte[][] keys, CallOptions options);
     static native long put(long client, byte[] key, byte[] value, CallOptions options);
     static native long cas(long client, byte[] key, long version, byte[] value, CallOptions options);
     static native long add(long client, byte[] key, long amount, long min, long max, CallOptions options);
@@ -63,6 +64,7 @@ final class Native {
      * A null value deletes its key. A negative expiry time leaves the expiry to the options. Each alias is followed by
      * its subject, and a negative expiry time deletes it.
      */
+    /** A transaction without writes is only checked, and takes a read's options. */
     static native long commit(long client, byte[][] expectedKeys, long[] versions, byte[][] writtenKeys,
             byte[][] values, long[] expiriesMs, byte[][] aliases, long[] aliasExpiriesMs, CallOptions options);
 

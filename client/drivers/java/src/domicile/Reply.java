@@ -12,6 +12,7 @@ record Reply(int status, int flags, long version, long stalenessMs, int subjectS
     static final int GAP = 2;
     static final int DEGRADED = 4;
     static final int MAYBE_APPLIED = 8;
+    static final int SNAPSHOT = 16;
 
     static Reply failure(int status, int flags, String message) {
         return new Reply(status, flags, 0, 0, 0, Bytes.of(message).array(), null, null, null, null, null, new Row[0]);

@@ -45,8 +45,8 @@ public final class Transaction {
     private final Map<List<Bytes>, Long> aliases = new LinkedHashMap<>();
     /** Set once a key is expected at two different versions, which no commit could satisfy. */
     private DomicileException.Conflict contradiction;
-    /** Read requests that succeeded. Each saw one instant. */
-    private int requests;
+    /** The reads have seen at most one state of the keys unless this exceeds 1. */
+    private int instants;
     /** What the function threw, if anything. */
     private Exception thrown;
     private WriteResult result;
@@ -75,10 +75,12 @@ public final class Transaction {
     private static <T> T repeat(Client owner, Function<Transaction, T> function, CallOptions options, Turns.Turn turn,
             long deadline) {
         Optional<Expectation> previous = Optional.empty();
+        List<Bytes> readBefore = List.of();
         for (long backoff = BACKOFF_MIN_NS;; backoff = Math.min(2 * backoff, BACKOFF_MAX_NS)) {
             Transaction attempt = new Transaction(owner, options, turn);
             turn.begin(attempt);
             try {
+                attempt.readAgain(readBefore);
                 T value = attempt.apply(function);
                 attempt.commit();
                 return value;
@@ -90,6 +92,7 @@ public final class Transaction {
                     throw conflict;
                 }
                 previous = failed;
+                readBefore = attempt.hasWrites() ? List.of() : List.copyOf(attempt.reads.keySet());
                 if (!turn.take(conflict.key())) {
                     LockSupport.parkNanos(pause);
                 } else if (deadline - System.nanoTime() <= 0) {
@@ -105,7 +108,7 @@ public final class Transaction {
         if (isUnseen(key)) {
             awaitTurn(List.of(key));
             recordRead(key, read(client -> Native.get(client, key.array(), options.forReads()), Reply::toEntry));
-            requests++;
+            instants++;
         }
         Write write = writes.get(key);
         return write == null ? reads.get(key).map(Entry::value) : Optional.ofNullable(write.value()).map(Bytes::wrap);
@@ -116,18 +119,12 @@ public final class Transaction {
         return get(Bytes.of(key));
     }
 
-    /** Reads several keys in one request. The result has one element for each key, in order. */
+    /** Reads several keys in one round trip. The result has one element for each key, in order. */
     public List<Optional<Bytes>> getMany(List<Bytes> keys) {
         requireActive();
         List<Bytes> unseen = keys.stream().filter(this::isUnseen).distinct().toList();
         awaitTurn(unseen);
-        List<Optional<Entry>> entries = fetch(unseen);
-        if (!unseen.isEmpty()) {
-            requests++;
-        }
-        for (int i = 0; i < unseen.size(); i++) {
-            recordRead(unseen.get(i), entries.get(i));
-        }
+        fetch(unseen, false);
         return keys.stream().map(this::get).toList();
     }
 
@@ -214,7 +211,7 @@ public final class Transaction {
             return function.apply(this);
         } catch (Exception e) {
             thrown = e;
-            if (requests > 1 && !isFinal(e)) {
+            if (instants > 1 && !isFinal(e)) {
                 validateAfterFailure();
             }
             throw e;
@@ -265,11 +262,15 @@ public final class Transaction {
         if (contradiction != null) {
             throw contradiction;
         }
-        if (writes.isEmpty() && aliases.isEmpty()) {
-            validate(expected);
-        } else {
+        if (hasWrites()) {
             result = owner.submit(this::startCommit, Reply::toWriteResult).await();
+        } else if (instants > 1 || expected.size() > reads.size()) {
+            validate(expected);
         }
+    }
+
+    private boolean hasWrites() {
+        return !writes.isEmpty() || !aliases.isEmpty();
     }
 
     private long startCommit(long client) {
@@ -284,24 +285,36 @@ public final class Transaction {
                 options.forCommit());
     }
 
-    /** Reads the keys again, because a commit would need write access. */
+    /** Unlike a commit, this needs no write access. */
     private void validate(Map<Bytes, Long> versions) {
-        List<Bytes> keys = List.copyOf(versions.keySet());
-        List<Optional<Entry>> current = fetch(keys);
-        for (int i = 0; i < keys.size(); i++) {
-            long version = versionOf(current.get(i));
-            if (version != versions.get(keys.get(i))) {
-                throw new DomicileException.Conflict(keys.get(i), version);
-            }
+        byte[][] keys = Arguments.arrays(List.copyOf(versions.keySet()));
+        long[] numbers = versions.values().stream().mapToLong(Long::longValue).toArray();
+        byte[][] none = {};
+        read(client -> Native.commit(client, keys, numbers, none, none, new long[0], none, new long[0],
+                options.forReads()), Reply::orThrow);
+    }
+
+    /** Reads the keys of an attempt that only read, and lost, as of one instant. */
+    private void readAgain(List<Bytes> keys) {
+        try {
+            fetch(keys, true);
+        } catch (DomicileException.TooLarge e) {
+            // The function reads them itself.
         }
     }
 
-    private List<Optional<Entry>> fetch(List<Bytes> keys) {
+    private void fetch(List<Bytes> keys, boolean atOneInstant) {
         if (keys.isEmpty()) {
-            return List.of();
+            return;
         }
         byte[][] arrays = Arguments.arrays(keys);
-        return read(client -> Native.getMany(client, arrays, options.forReads()), Reply::toEntries);
+        Reply reply = read(client -> atOneInstant ? Native.getMany(client, arrays, options.forReads())
+                : Native.txnRead(client, arrays, options.forReads()), Reply::orThrow);
+        List<Optional<Entry>> entries = reply.toEntries();
+        instants += keys.size() == 1 || reply.has(Reply.SNAPSHOT) ? 1 : 2;
+        for (int i = 0; i < keys.size(); i++) {
+            recordRead(keys.get(i), entries.get(i));
+        }
     }
 
     boolean isRunning() {
