@@ -16,6 +16,8 @@
 
 static_assert((int)EXCLUSION_RECORD_POLICIES_MAX >= (int)ERASE_POLICIES_MAX, "a record lists a request's policies");
 
+enum { REPEAT_AFTER_US = 60000000 }; /* A record that is this much older than a poll is from an earlier receipt. */
+
 static const char read_only[] = "it is read-only, so it cannot take the exclusion; remove it with `domctl backup "
 				"target remove`, or add it again without --read-only";
 static const char unchecked_key[] =
@@ -423,6 +425,29 @@ static bool may_have_unplaced(const struct cluster_map *map, const struct erase_
 	return false;
 }
 
+/* A released domctl cannot verify a receipt with a shortened list, so a subject's first receipt has none unless a
+ * target has a deadline. Its later ones may come after the records have been pruned. */
+static bool may_shorten_lists(const struct node *node, const struct erase_poll *poll)
+{
+	const struct backup_state *state = &node_map_in_force(node)->backup;
+	const uint64_t polled_us = node_time(node).wall_us - (node_now_ns(node) - poll->answer.start.ns) / 1000;
+	struct record_found first;
+
+	for (uint32_t i = 0; i < state->target_count; i++)
+		if (state->targets[i].schedule.erase_within_s != 0)
+			return true;
+	for (size_t i = 0; i < node_hosted_slots(node); i++) {
+		const struct hosted *hosted = node_hosted_at(node, i);
+
+		if (takes_record(node, poll, hosted) && driver_rows_whole(hosted->driver) &&
+			driver_record_find(hosted->driver, record_id_of_subject(poll->query.subject, 0), &first) ==
+				STATUS_OK &&
+			backup_cut_us(first.version) + REPEAT_AFTER_US < polled_us)
+			return true;
+	}
+	return false;
+}
+
 /* BR1: `left_us` of exclusion_request_report(). A job's record is dated when the job begins, and that of the subject's
  * first poll shows when it had ended. A key leaves no record when it is deleted. */
 static uint64_t subject_left_us(const struct node *node, const struct erase_poll *poll)
@@ -431,7 +456,7 @@ static uint64_t subject_left_us(const struct node *node, const struct erase_poll
 	uint64_t left_us = 0;
 
 	if (!poll->query.level5 || poll->request.kind != ERASE_SUBJECT || poll->recovered ||
-		lost_changes_concern(map, &poll->request))
+		lost_changes_concern(map, &poll->request) || !may_shorten_lists(node, poll))
 		return UINT64_MAX;
 	for (uint32_t i = 0; i < poll->request.policy_count; i++) {
 		const struct policy *policy = map_policy_find(map, poll->request.policies[i].id);
