@@ -297,7 +297,7 @@ void exclusion_request_report_removed(const struct node *node, const struct eras
 
 		if (!is_detached(map, at) || !removed_may_hold(at, request, binding))
 			continue;
-		snprintf(name, sizeof(name), "%s (removed)", at->name);
+		snprintf(name, sizeof(name), "%.*s (removed)", BACKUP_TARGET_NAME_MAX - 1, at->name);
 		erase_backups_encode(&(struct erase_backups){ .target = bytes_text(name),
 					     .excluded = true,
 					     .removed = marks,
