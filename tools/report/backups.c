@@ -51,8 +51,8 @@ static bool has_policy(const json_t *backup, const char *name)
 
 static json_t *new_row(const struct policy_history *policy, const struct place *place)
 {
-	json_t *row = json_pack("{ss sn sn sn sn sn sn}", "policy", policy->name, "target", "first_written", "kept",
-		"oldest", "newest", "keep_s");
+	json_t *row = json_pack("{ss sn sn sn sn sn sn sn}", "policy", policy->name, "target", "first_written", "kept",
+		"oldest", "newest", "keep_s", "erase_within_s");
 
 	set_place(row, place->text);
 	for (const struct episode *at = policy->episodes; at < policy->episodes + policy->episode_count; at++)
@@ -92,6 +92,8 @@ static json_t *target_row(const struct report_backups *backups, const struct pol
 	set(row, "target", json_string(target->name));
 	set(row, "kept", listed ? json_integer(kept) : NULL);
 	set(row, "keep_s", target->schedule.keep_s > 0 ? json_integer(target->schedule.keep_s) : NULL);
+	set(row, "erase_within_s",
+		target->schedule.erase_within_s > 0 ? json_integer(target->schedule.erase_within_s) : NULL);
 	return row;
 }
 
@@ -160,6 +162,11 @@ void report_backup_gaps(const struct report_backups *backups, const char *policy
 				"Backups were written to %s, where the database no longer has a backup store. It is "
 				"unknown whether they were deleted.",
 				field_text(row, "place"));
+		else if (failure == NULL && target->deadline.problem[0] != '\0')
+			report_add_gap(report,
+				(struct report_gap){ gap.kind, false, .detail = target->deadline.problem },
+				"Backup store %s may miss its deadline for deleting the backups of erased data.",
+				target->name);
 		else if (failure != NULL)
 			report_add_gap(report,
 				(struct report_gap){ gap.kind, limits_verdict, .detail = json_string_value(failure) },

@@ -67,6 +67,9 @@ static inline const char *plural(uint64_t count)
 	return count == 1 ? "" : "s";
 }
 
+struct html_column;
+void backup_store_cell(FILE *out, const json_t *row, const struct html_column *column); /* For both pages. */
+
 /* The pages, in residency_page.c and subject_page.c. */
 void residency_page(FILE *out, const json_t *document);
 void subject_page(FILE *out, const json_t *document);

@@ -17,6 +17,16 @@ static void move_cell(FILE *out, const json_t *move, const struct html_column *c
 	html_text(out, field_text(move, "to_policy"));
 }
 
+void backup_store_cell(FILE *out, const json_t *row, const struct html_column *column)
+{
+	json_t *deadline = duration_in_words(field_u64(row, "erase_within_s"));
+
+	html_text(out, field_text(row, column->field));
+	if (field_u64(row, "erase_within_s") != 0)
+		fprintf(out, "<small>must delete erased data within %s</small>", json_string_value(deadline));
+	json_decref(deadline);
+}
+
 static void ledger_cell(FILE *out, const json_t *node, const struct html_column *column)
 {
 	static const char *const states[][2] = { { "verified", "Verified" }, { "archived", "Verified from an archive" },
@@ -82,7 +92,7 @@ static void write_policy(FILE *out, const json_t *policy)
 		{ "From", "from", 25, html_cell_time, "Unknown" },
 		{ "Until", "until", 25, html_cell_time, "Still there" }, { 0 } };
 	static const struct html_column backups[] = { { "Location", "place", 25, html_cell_place, NULL },
-		{ "Backup store", "target", 17, NULL, "Disconnected" },
+		{ "Backup store", "target", 17, backup_store_cell, "Disconnected" },
 		{ "First written", "first_written", 15, html_cell_time, "Unknown" },
 		{ "Backups remaining", "kept", 13, html_cell_number, "Unknown" },
 		{ "Oldest", "oldest", 15, html_cell_time, NULL }, { "Newest", "newest", 15, html_cell_time, NULL },

@@ -182,7 +182,7 @@ static void write_holds(FILE *out, const json_t *document)
 static void write_copies_elsewhere(FILE *out, const json_t *document)
 {
 	static const struct html_column backups[] = { { "Location", "place", 22, html_cell_place, NULL },
-		{ "Backup store", "target", 16, NULL, "Disconnected" },
+		{ "Backup store", "target", 16, backup_store_cell, "Disconnected" },
 		{ "Policy", "policy", 19, backup_policy_cell, NULL },
 		{ "Backups remaining", "kept", 13, html_cell_number, "Unknown" },
 		{ "Oldest", "oldest", 15, html_cell_time, NULL }, { "Newest", "newest", 15, html_cell_time, NULL },
