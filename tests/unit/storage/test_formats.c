@@ -58,7 +58,7 @@ static void test_manifest(void **state)
 	struct backup_manifest_policy policy = { { "cluster", "p", 32 }, 33, 34, 40, 35, 36, pieces, 2, &idle, 1 };
 	struct backup_elsewhere elsewhere = { "q", "t" };
 	const struct backup_manifest sample = { "cluster", "name", 37, 40, 41, 42, 43, &policy, 1, &elsewhere, 1,
-		buffer_copy(bytes_text("rules")), 0 };
+		buffer_copy(bytes_text("rules")), 0, 0 };
 
 	(void)state;
 	golden_check("manifest", &manifest_format, &sample, false);
