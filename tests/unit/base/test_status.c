@@ -44,7 +44,7 @@ static void test_numbers_are_kept(void **state)
 static void test_exit_codes_are_no_status(void **state)
 {
 	(void)state;
-	static const uint32_t reserved[] = { 2, 12, 14, 15, 22, 39, 1000, UINT32_MAX };
+	static const uint32_t reserved[] = { 2, 12, 14, 15, 23, 39, 1000, UINT32_MAX };
 	for (size_t i = 0; i < sizeof(reserved) / sizeof(reserved[0]); i++) {
 		assert_false(status_known(reserved[i]));
 		assert_string_equal(status_name((enum status)reserved[i]), "UNKNOWN");
