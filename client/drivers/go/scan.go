@@ -61,25 +61,30 @@ func (c *Client) Scan(ctx context.Context, keys Range, opts ...Option) *Scanner 
 	return list(ctx, c, &keys, collect(opts), c.startScan, (*reply).entries)
 }
 
-// ScanPage returns up to keys.Limit entries of Scan, and a cursor that continues after them. A page of at most
-// keys.PageSize entries shows each shard at one instant. It may be short although more follow.
+// ScanPage returns up to keys.Limit entries of Scan, and a cursor that continues after them. A page of at most 1000 and
+// keys.PageSize entries shows each shard at one instant, and may be short although more follow.
 func (c *Client) ScanPage(ctx context.Context, keys Range, opts ...Option) (Page, error) {
 	entries, cursor, err := onePage(&keys, list(ctx, c, &keys, collect(opts), c.startScan, (*reply).entries))
 	return Page{entries, cursor}, err
 }
 
-// onePage fetches from an iterator over rest. A short reply ends the page, since the next would be of a later instant.
+// replyRowsMax is the most rows that one shard returns to a request.
+const replyRowsMax = 1000
+
+// onePage fetches from an iterator over rest. A page that fits one request is one reply, since the next would be of a
+// later instant.
 func onePage[T any](rest *Range, iterator *Iterator[T]) (items []T, cursor string, err error) {
 	if rest.Limit == 0 {
 		return nil, "", invalid("a page needs a Limit")
 	}
+	oneReply := rest.Limit <= rest.pageSize() && rest.Limit <= replyRowsMax
 	for {
 		fetched, more, err := iterator.fetch()
 		if err != nil {
 			return nil, "", err
 		}
 		items = append(items, fetched...)
-		if !more || len(fetched) < int(rest.pageSize()) {
+		if !more || oneReply {
 			return items, rest.Cursor, nil
 		}
 	}

@@ -61,11 +61,13 @@ async def a_page_is_one_request(driver: Driver) -> None:
     keys = [prefix + name for name in (b"a", b"b", b"c")]
     for key in keys:
         await client.put(key, bytes(400_000))
-    for limit in (3, 5000):
+    for limit in (3, 1000):
         page = await client.ok("scan_page", prefix=prefix, limit=limit)
         seen = [decode(row[0]) for row in page.items("rows")]
         require(len(seen) < 3, "the page was joined from several replies")
         equal(seen + await first_column(client, "scan", prefix=prefix, cursor=page.text("cursor")), keys)
+    for limit, page_size in ((1001, 1001), (4, 3)):  # No request can return these, so they are joined.
+        equal(await first_column(client, "scan_page", prefix=prefix, limit=limit, page_size=page_size), keys)
 
 
 async def subject_lists_resume(driver: Driver) -> None:

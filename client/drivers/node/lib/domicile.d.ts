@@ -219,8 +219,8 @@ export interface Client {
 	/** Keys in byte order. The timeout applies to each page. */
 	scan(prefix: Bytes, options?: ScanOptions): AsyncGenerator<Row, void, undefined>;
 	/**
-	 * Up to `limit` rows of `scan`, and a cursor that continues after them. A page of at most `pageSize` rows shows
-	 * each shard at one instant. It may be short although more follow.
+	 * Up to `limit` rows of `scan`, and a cursor that continues after them. A page of at most 1,000 and `pageSize`
+	 * rows shows each shard at one instant, and may be short although more follow.
 	 */
 	scanPage(prefix: Bytes, options: ScanOptions & { limit: number }): Promise<Page>;
 	watch(prefix: Bytes, options?: WatchOptions): Watch;

@@ -9,6 +9,8 @@ const { serializable } = require('./json');
 const { native } = require('./native');
 
 const PAGE_SIZE = 1000;
+/** The most rows that one shard returns to a request. */
+const REPLY_ROWS_MAX = 1000;
 
 /** @param {api.Row} row Of a list of subjects. */
 const toLocated = ({ key, value }) => ({ subject: key, home: String(value) });
@@ -32,7 +34,10 @@ class Listing {
 		this.#fetch = (/** @type {number} */ limit) => channel.call(operation, options, range, this.cursor, limit);
 	}
 
-	/** A short reply ends the page, since the next would be of a later instant. @returns {Promise<api.Page>} */
+	/**
+	 * A page that fits one request is one reply, since the next would be of a later instant.
+	 * @returns {Promise<api.Page>}
+	 */
 	async page() {
 		const { limit, pageSize = PAGE_SIZE } = this.#options, rows = [];
 		if (limit === undefined) throw new TypeError('a page needs a limit');
@@ -40,7 +45,7 @@ class Listing {
 			const reply = (await this.#fetch(Math.min(limit - rows.length, pageSize))).check();
 			this.cursor = reply.cursor;
 			for (const row of reply.rows) rows.push(reply.toRow(row));
-			if (!reply.cursor || rows.length === limit || reply.rows.length < pageSize)
+			if (!reply.cursor || rows.length === limit || limit <= Math.min(pageSize, REPLY_ROWS_MAX))
 				return { rows, cursor: reply.cursor ?? null };
 		}
 	}

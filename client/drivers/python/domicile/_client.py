@@ -98,7 +98,8 @@ class AsyncClient:
     async def scan_page(self, prefix: Data, limit: int, **options: Unpack[RangeOptions]) -> Page:
         """Returns up to `limit` entries of scan(), and a cursor that continues after them.
 
-        A page of at most `page_size` entries shows each shard at one instant. It may be short although more follow.
+        A page of at most 1,000 and `page_size` entries shows each shard at one instant, and may be short although more
+        follow.
         """
         return await Listing(self._connection, _native.scan, prefix, options).page(limit)
 

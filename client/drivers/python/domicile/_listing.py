@@ -11,6 +11,7 @@ from ._options import ReadForOptions, GetOptions, RangeOptions, check_names, enc
 from ._results import Entry, check, entries_of
 
 _PAGE_SIZE = 1000
+_REPLY_ROWS_MAX = 1000  # The most rows that one shard returns to a request.
 
 
 class Page(NamedTuple):
@@ -65,13 +66,14 @@ class Listing:
         return page
 
     async def page(self, limit: int) -> Page:
-        """A short reply ends the page, since the next would be of a later instant."""
+        """A page that fits one request is one reply, since the next would be of a later instant."""
         left, entries = as_integer("limit", limit, 1), []
+        one_reply = left <= min(self._page_size, _REPLY_ROWS_MAX)
         while True:
             fetched = await self._fetch(left)
             entries += fetched
             left -= len(fetched)
-            if not self.cursor or left == 0 or len(fetched) < self._page_size:
+            if not self.cursor or left == 0 or one_reply:
                 return Page(entries, self.cursor.decode() or None)
 
     async def entries(self, limit: int | None) -> AsyncIterator[Entry]:

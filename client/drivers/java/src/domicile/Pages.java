@@ -12,6 +12,9 @@ import java.util.stream.StreamSupport;
 
 /** Iterates over a listing that pages with a cursor. It can continue after a request has failed. */
 abstract class Pages implements Iterator<Entry> {
+    /** The most rows that one shard returns to a request. */
+    private static final int REPLY_ROWS_MAX = 1000;
+
     /** Behind the last page fetched; null after the final one. */
     byte[] cursor;
     /** Entries that may still be fetched. */
@@ -34,14 +37,13 @@ abstract class Pages implements Iterator<Entry> {
                 Spliterators.spliteratorUnknownSize(this, Spliterator.ORDERED | Spliterator.NONNULL), false);
     }
 
-    /** A short reply ends the page, since the next would be of a later instant. */
+    /** A page that fits one request is one reply, since the next would be of a later instant. */
     List<Entry> onePage(int pageSize) {
+        boolean oneReply = left <= Math.min(pageSize, REPLY_ROWS_MAX);
         List<Entry> entries = new ArrayList<>();
-        List<Entry> fetched;
         do {
-            fetched = advance();
-            entries.addAll(fetched);
-        } while (left > 0 && fetched.size() == pageSize);
+            entries.addAll(advance());
+        } while (left > 0 && !oneReply);
         return Collections.unmodifiableList(entries);
     }
 

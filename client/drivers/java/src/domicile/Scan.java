@@ -113,7 +113,8 @@ public final class Scan implements Iterable<Entry> {
 
     /**
      * Fetches the first entries, and a cursor that continues after them. The argument replaces {@link #limit}. A page
-     * of at most {@link #pageSize} entries shows each shard at one instant. It may be short although more follow.
+     * of at most 1,000 and {@link #pageSize} entries shows each shard at one instant, and may be short although more
+     * follow.
      */
     public Page page(int limit) {
         Pages pages = limit(limit).pages(false);
