@@ -12,7 +12,7 @@
 #include "client/client_internal.h"
 #include "wire/command_txn.h"
 
-enum { BYTES_PER_PERMIT = 128 << 10, CALL_BYTES_MIN = 2 << 10 };
+enum { BYTES_PER_PERMIT = 128 << 10, CALL_BYTES_MIN = 2 << 10, CEILING_IN_LIMITS = 4 };
 enum {
 	REVIEW_MS = 1000,	/* The first write of a queue checks its route and its shard this often. */
 	NODE_FAILED_MS = 500,	/* Waiting writes leave a suspect node that has been silent for this long. */
@@ -27,31 +27,44 @@ static uint64_t bytes_of_call(const struct dom_call *call)
 	return call->area_size > CALL_BYTES_MIN ? call->area_size : CALL_BYTES_MIN;
 }
 
-void backlog_note_progress(struct dom_client *client)
+static void reset_patience(struct dom_client *client)
 {
 	if (atomic_load_explicit(&client->full_since_ns, memory_order_relaxed) != 0)
 		client->full_since_ns = 0;
 }
 
-/* A burst of any size waits for a cluster that works. The limit only keeps an outage from filling the memory. A call
- * that the loop makes is part of one that was admitted, or comes from a callback, and so is never refused. */
+/* Small reads that a healthy region answers free no room for the large writes that wait for another. So an answer
+ * counts only if its call holds at least half of the average of the open calls. */
+void backlog_note_answer(const struct dom_call *call)
+{
+	struct dom_client *client = call->client;
+
+	if (atomic_load_explicit(&client->full_since_ns, memory_order_relaxed) != 0 &&
+		2 * bytes_of_call(call) * client->in_flight >= client->bytes_in_flight)
+		reset_patience(client);
+}
+
+/* A burst waits for a cluster that works, up to a ceiling. The limit only keeps an outage from filling the memory. A
+ * call that the loop makes is part of one that was admitted, or comes from a callback, and so is never refused. */
 bool backlog_has_room(struct dom_client *client, size_t size, uint32_t timeout_ms)
 {
 	const uint64_t permits = client->in_flight_max > IN_FLIGHT_MAX ? client->in_flight_max : IN_FLIGHT_MAX;
+	const uint64_t limit = permits * BYTES_PER_PERMIT;
 	const uint64_t held = atomic_load_explicit(&client->bytes_in_flight, memory_order_relaxed);
 	uint64_t since_ns = 0;
 
-	if (held == 0 || held + size <= permits * BYTES_PER_PERMIT) {
-		if (held <= permits * BYTES_PER_PERMIT / 2) /* Calls that time out make room, but are no progress. */
-			backlog_note_progress(client);
+	if (held == 0 || held + size <= limit) {
+		if (held <= limit / 2) /* Calls that time out make room, but are no progress. */
+			reset_patience(client);
 		return true;
 	}
 	const uint64_t now_ns = client_now();
 	const uint64_t patience_ns = (uint64_t)(timeout_ms != 0 ? timeout_ms : client->timeout_ms) * MS_NS / 4;
+	const bool is_patient = atomic_compare_exchange_strong(&client->full_since_ns, &since_ns, now_ns) ||
+				now_ns < since_ns + patience_ns;
 
-	return atomic_compare_exchange_strong(&client->full_since_ns, &since_ns, now_ns) ||
-	       now_ns < since_ns + patience_ns || client->closing || dom_client_forked(client) ||
-	       (queue_on_loop(&client->queue) && client->depth > 0);
+	return (is_patient && held + size <= CEILING_IN_LIMITS * limit) || client->closing ||
+	       dom_client_forked(client) || (queue_on_loop(&client->queue) && client->depth > 0);
 }
 
 void backlog_add_bytes(const struct dom_call *call)

@@ -129,7 +129,7 @@ static void count_end(const struct dom_call *call, enum status status)
 		status != STATUS_OUT_OF_BOUNDS)
 		count(call, CLIENT_STAT_CALLS_FAILED);
 	else if (call->counted)
-		backlog_note_progress(call->client);
+		backlog_note_answer(call);
 	if (status == STATUS_UNKNOWN_OUTCOME)
 		count(call, CLIENT_STAT_UNKNOWN_OUTCOMES);
 	if (status == STATUS_RESIDENCY_REFUSED)

@@ -512,7 +512,7 @@ dom_call *client_call(dom_client *client, enum operation operation, struct bytes
 	call->operation = (uint8_t)operation;
 	if (!has_room)
 		call_refuse(call, DOM_BUSY,
-			"the cluster is not answering, and this client's open calls have reached their memory limit");
+			"the cluster is not keeping up, and this client's open calls have reached their memory limit");
 	with_options(call, &options);
 	return call;
 }

@@ -376,7 +376,7 @@ void client_finish_writes(struct dom_client *client);
 
 /* backlog.c */
 bool backlog_admit(struct dom_call *call) MUST;	       /* False: the call waits, or has ended. */
-void backlog_note_progress(struct dom_client *client); /* The cluster has answered a call. */
+void backlog_note_answer(const struct dom_call *call); /* The cluster has answered it, and it is still counted. */
 /* These three run on any thread. `size` counts the bytes of a new call's keys and values, and `timeout_ms` is its own.
  */
 bool backlog_has_room(struct dom_client *client, size_t size, uint32_t timeout_ms);
@@ -518,7 +518,7 @@ struct dom_client {
 	uint32_t writes_finishing; /* Open calls that have `delays_shutdown`. */
 	_Atomic uint32_t in_flight;
 	_Atomic uint64_t bytes_in_flight; /* Of the counted calls; 0 without DOM_CONNECT_BACKLOG. */
-	_Atomic uint64_t full_since_ns;	  /* Since when that has been over its limit with no call answered; else 0. */
+	_Atomic uint64_t full_since_ns;	  /* Since when that has been over its limit without progress; else 0. */
 	_Atomic bool has_overflowed;	  /* A call has failed because of in_flight_max. */
 	uint32_t in_flight_max, timeout_ms, connect_timeout_ms;
 	uint64_t connect_flags; /* DOM_CONNECT_* */

@@ -88,7 +88,7 @@ typedef void dom_log_fn(void *arg, enum dom_log_level level, const char *message
 #define DOM_CONNECT_WAIT 2U
 /* A call above in_flight_max waits its turn, and ends with DOM_BUSY only after half of its timeout. It ends so at once
  * if the open calls hold over 512 MiB (or 128 KiB times in_flight_max, if that is more) and the cluster has answered
- * none for a quarter of its timeout. */
+ * none of the larger ones for a quarter of its timeout, or if they hold four times as much. */
 #define DOM_CONNECT_BACKLOG 4U
 
 typedef struct {

@@ -5,6 +5,8 @@
 #include <signal.h>
 #include <sys/wait.h>
 
+#include "client/client_internal.h"
+
 enum { LONG_MS = 60000 };
 
 #define AWAIT(condition)                                                                                               \
@@ -253,6 +255,27 @@ static void test_only_an_outage_bounds_the_bytes(void **state)
 	dom_call *again = dom_put(client, text("k/large"), (dom_bytes){ value, sizeof(value) }, &patient);
 	expect_end(cancelled(again), DOM_CANCELLED, false);
 	expect_end(cancelled(sent), DOM_UNKNOWN_OUTCOME, true);
+	dom_close(client);
+}
+
+/* The bytes stand for calls that wait for a region that is down. */
+static void test_small_answers_do_not_lift_the_bound(void **state)
+{
+	(void)state;
+	static const char value[1 << 20];
+	const uint64_t waiting_bytes = 512 << 20, waiting_calls = 512;
+	dom_client *client = client_with_backlog();
+
+	client->bytes_in_flight += waiting_bytes;
+	client->in_flight += waiting_calls;
+	expect_end(dom_put(client, text("k/small"), text("v"), &patient), DOM_OK, false);
+	assert_int_not_equal(client->full_since_ns, 0);
+	expect_end(dom_put(client, text("k/large"), (dom_bytes){ value, sizeof(value) }, &patient), DOM_OK, false);
+	assert_int_equal(client->full_since_ns, 0);
+	client->bytes_in_flight += 3 * waiting_bytes;
+	expect_end(dom_put(client, text("k/small"), text("v"), &patient), DOM_BUSY, false);
+	client->bytes_in_flight -= 4 * waiting_bytes;
+	client->in_flight -= waiting_calls;
 	dom_close(client);
 }
 
@@ -513,6 +536,7 @@ int main(void)
 		cmocka_unit_test_teardown(test_writes_beyond_the_window_fail_unsent, answer_again),
 		cmocka_unit_test_teardown(test_a_shutdown_lets_writes_finish, answer_again),
 		cmocka_unit_test_teardown(test_only_an_outage_bounds_the_bytes, answer_again),
+		cmocka_unit_test_teardown(test_small_answers_do_not_lift_the_bound, answer_again),
 		cmocka_unit_test_teardown(test_a_malformed_traceparent_is_ignored, answer_again),
 		cmocka_unit_test_teardown(test_free_waits_for_a_running_callback, answer_again),
 		cmocka_unit_test_teardown(test_free_under_the_callbacks_lock_returns, answer_again),
