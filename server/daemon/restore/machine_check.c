@@ -1,6 +1,7 @@
 /* See machine_check.h. The rules are in ticket.c, writer.c, probe.c and records.c. */
 #include "server/daemon/restore/machine_check.h"
 
+#include "policy/restore/unfilled.h"
 #include "server/daemon/restore/machine.h"
 #include "server/daemon/restore/writer_internal.h"
 
@@ -15,9 +16,10 @@ static void check_target_records(const struct target_records *records)
 		/* E16 */
 		assert(restore_trusts_records_of(map, &request->source, map_node_find(map, records->readers[i])));
 	}
-	/* Only a job that writes changes the cluster, and it imports only the records of ancestors. */
+	/* Only a job that writes changes the cluster, and it imports only the records of ancestors and of a lost
+	 * policy. */
 	assert(records->step == NULL || request->mode == RESTORE_WRITE);
-	assert(records->step == NULL || map->lineage.count > 0);
+	assert(records->step == NULL || map->lineage.count > 0 || policy_is_lost(map, request->source.policy));
 }
 
 static void check_round_at_node(const struct ticket_round *round, uint32_t node)

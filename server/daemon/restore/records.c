@@ -9,6 +9,7 @@
 #include "policy/backup/users.h"
 #include "policy/map/inventory.h"
 #include "policy/map/subject_binding.h"
+#include "policy/restore/unfilled.h"
 #include "policy/restore/unread.h"
 #include "server/node/restore/records.h"
 #include "storage/backup/exclusion_record.h"
@@ -107,15 +108,23 @@ enum status shard_records_take(struct shard_positions *positions, struct bytes a
 
 /* --- importing ---------------------------------------------------------------------------------------------- */
 
-static bool imports(const struct target_records *records)
+/* The shards of a lost policy have started empty, and so lack this cluster's own records too. */
+static bool imports_own(const struct target_records *records)
 {
-	return records->request->mode == RESTORE_WRITE && records->map->lineage.count > 0;
+	return policy_is_lost(records->map, records->request->source.policy);
 }
 
-static bool is_ancestors(const struct target_records *records, const struct exclusion_origin *origin)
+static bool imports(const struct target_records *records)
 {
-	return lineage_find(&records->map->lineage,
-		       origin->names_cluster ? origin->cluster : records->request->source.cluster) != NULL;
+	return records->request->mode == RESTORE_WRITE && (records->map->lineage.count > 0 || imports_own(records));
+}
+
+static bool imports_from(const struct target_records *records, const struct exclusion_origin *origin)
+{
+	const uint8_t *cluster = origin->names_cluster ? origin->cluster : records->request->source.cluster;
+
+	return lineage_find(&records->map->lineage, cluster) != NULL ||
+	       (imports_own(records) && memcmp(cluster, records->map->cluster, LINEAGE_ID_SIZE) == 0);
 }
 
 /* The first shard of the restored policy. If the cluster has none of that name, one that accepts the job's node,
@@ -152,7 +161,7 @@ static enum status pack_import(struct target_records *records, uint64_t shard)
 	pack_u64(&packer, shard);
 	pack_u8(&packer, RECORDS_ADD);
 	while (count < RECORDS_PER_STEP_MAX && next_record(&records->rows, &row, &record)) {
-		if (is_ancestors(records, &record.item.origin)) {
+		if (imports_from(records, &record.item.origin)) {
 			record_row_encode(&row, &packer);
 			count++;
 		}

@@ -1,6 +1,6 @@
 /* Reads the erasure records that a job's own target may lack into its exclusions: those in the other targets, and those
- * in the shards. A job that writes also has the cluster keep its ancestors' records. A part of the state machine in
- * machine.h; server/node/restore/records.h is the nodes' side. See docs/internals/erasure.md. */
+ * in the shards. A job that writes also has the cluster keep its ancestors' records, and those that it has lost with
+ * the policy. A part of machine.h; server/node/restore/records.h is the nodes' side. See docs/internals/erasure.md. */
 #ifndef DOMICILE_SERVER_DAEMON_RESTORE_RECORDS_H
 #define DOMICILE_SERVER_DAEMON_RESTORE_RECORDS_H
 
