@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "policy/backup/need.h"
+#include "policy/map/reach.h"
 #include "tools/cli/errors.h"
 #include "tools/recovery/check_view.h"
 #include "tools/recovery/cluster_io.h"
@@ -146,7 +147,9 @@ static int judge_policy(const struct step *step, const struct policy *policy, en
 		has_copy |= of_shard != FATE_LOST;
 		*fate = of_shard > *fate ? of_shard : *fate;
 	}
-	if (*fate == FATE_LOST && backup_need_of(step->recovery.map, policy->id) != BACKUP_NEED_KEYS)
+	if (*fate == FATE_LOST && policy_is_closed(step->recovery.map, policy))
+		*fate = FATE_CLOSED;
+	else if (*fate == FATE_LOST && backup_need_of(step->recovery.map, policy->id) != BACKUP_NEED_KEYS)
 		*fate = FATE_REBUILT;
 	else if (*fate == FATE_LOST && has_copy)
 		*fate = FATE_LOST_IN_PART;

@@ -8,7 +8,7 @@
 #include "tools/cli/command.h"
 #include "wire/rebuild.h"
 
-/* What the loss means for meta or a policy. A policy has the highest value of its shards, with one exception. */
+/* What the loss means for meta or a policy. A policy has the highest value of its shards, with exceptions. */
 enum loss_fate {
 	FATE_UNAFFECTED,
 	FATE_REPAIRED,	   /* It has its quorum, and gets new copies. */
@@ -16,6 +16,7 @@ enum loss_fate {
 	FATE_REBUILT,	   /* It has no keys of its own, so it starts empty. */
 	FATE_LOST_IN_PART, /* Some shards have no copy, and others have. */
 	FATE_LOST,	   /* No shard has a copy. */
+	FATE_CLOSED,	   /* Some shard has no copy, and gets none because the policy is closed. */
 };
 
 struct loss_plan {

@@ -31,6 +31,7 @@ struct recovery {
 #define LOST_IN_PART_TEXT                                                                                              \
 	"only some of its shards are lost, and a restore would undo deletions in the others; see "                     \
 	"docs/operations/lost-shard.md"
+#define CLOSED_TEXT "it is closed, so it gets no new copies and is not restored; see docs/operations/lost-owner.md"
 
 /* Stores the latest failure as the member `name`. */
 void recovery_note_problem(const struct recovery *recovery, json_t *problems, const char *name);
@@ -42,6 +43,10 @@ const struct cluster_file_node *recovery_absent_user(
 
 /* recovery_loss.c. The whole command from its connection on, for a cluster that has survived. */
 int recovery_replace_lost_nodes(struct recovery *recovery);
+/* recovery_regions.c. Whether the region is fenced, and so shuts out a new node that answers. */
+bool recovery_fence_blocks(const struct recovery *recovery, const struct map_region *region);
+/* Whether the command lifts the region's fence for the new nodes. That never lets an earlier member serve again. */
+bool recovery_readmits(const struct recovery *recovery, const struct map_region *region);
 /* recovery_plan.c */
 void recovery_show_plan(const struct recovery *recovery);
 /* recovery_policies.c. Restores every policy that is missing and can be restored, and sets the survey. */

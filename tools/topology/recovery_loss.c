@@ -116,6 +116,20 @@ static int find_lost_nodes(struct recovery *recovery)
 	return check_listed_nodes(recovery);
 }
 
+static int check_fenced_regions(const struct recovery *recovery)
+{
+	const struct cluster_map *map = recovery->up.session.map;
+
+	for (const struct map_region *at = map->regions; at < map->regions + map->region_count; at++)
+		if (recovery_fence_blocks(recovery, at) && !recovery_readmits(recovery, at))
+			return fail(&recovery->up.admin, "DOM-P005", REFUSED,
+				"if all its nodes may serve, run `domctl region readmit REGION`; otherwise leave the "
+				"new node out of the file",
+				"a new node is in region %s, which is fenced, and not only for the lost nodes",
+				at->name);
+	return EXIT_OK;
+}
+
 /* --- the confirmation --------------------------------------------------------------------------------------- */
 
 static bool empties_any_policy(const struct recovery *recovery)
@@ -190,19 +204,16 @@ static int recover_shards(struct recovery *recovery)
 	return code == EXIT_OK ? session_refresh(&up->session) : code;
 }
 
-/* `region fence` would also shut out the new nodes. The lost ones now have fences of their own. */
 static int readmit_regions(struct recovery *recovery)
 {
 	static struct change change;
 	struct up *up = &recovery->up;
 	int code = EXIT_OK;
 
-	for (uint32_t i = 0; code == EXIT_OK && i < up->file->node_count; i++) {
-		const struct cluster_file_node *node = &up->file->nodes[i];
-		const struct map_region *region =
-			map_region_find(up->session.map, up->file->topology.regions[node->region].name);
+	for (uint32_t i = 0; code == EXIT_OK && i < up->session.map->region_count; i++) {
+		const struct map_region *region = &up->session.map->regions[i];
 
-		if (region == NULL || region->state != REGION_FENCED || !is_in_lost_place(recovery, &node->place))
+		if (!recovery_readmits(recovery, region))
 			continue;
 		change = (struct change){ .kind = CHANGE_REGION_STATE, .drain.state = REGION_ACTIVE };
 		memcpy(change.drain.region, region->name, sizeof(change.drain.region));
@@ -307,6 +318,15 @@ static void send_target_keys(struct recovery *recovery)
 	}
 }
 
+static const char *explain_lost_shards(const struct cluster_map *map, const struct policy_fate *policy)
+{
+	if (policy->fate == FATE_CLOSED)
+		return CLOSED_TEXT;
+	if (policy->fate == FATE_LOST_IN_PART && !policy_is_unfilled(map, policy->name))
+		return LOST_IN_PART_TEXT;
+	return "the running nodes cannot hold its copies; start new nodes in its places";
+}
+
 /* Says why some policies cannot be restored now. Returns whether every shard has a copy. */
 static bool note_lost_shards(struct recovery *recovery)
 {
@@ -316,13 +336,8 @@ static bool note_lost_shards(struct recovery *recovery)
 	for (const struct policy_fate *at = plan->policies; at < plan->policies + plan->policy_count; at++) {
 		if (at->fate < FATE_REBUILT)
 			continue;
-		const bool waits =
-			at->fate != FATE_LOST_IN_PART || policy_is_unfilled(recovery->up.session.map, at->name);
-
 		complete = false;
-		set(recovery->blocked, at->name,
-			json_string(waits ? "the running nodes cannot hold its copies; start new nodes in its places"
-					  : LOST_IN_PART_TEXT));
+		set(recovery->blocked, at->name, json_string(explain_lost_shards(recovery->up.session.map, at)));
 	}
 	return complete;
 }
@@ -415,6 +430,8 @@ int recovery_replace_lost_nodes(struct recovery *recovery)
 	int code = find_lost_nodes(recovery);
 
 	recovery->in_place = true;
+	if (code == EXIT_OK)
+		code = check_fenced_regions(recovery);
 	if (code == EXIT_OK)
 		code = loss_plan(&up->admin, &recovery->lost_nodes, &recovery->plan);
 	if (code == EXIT_OK)

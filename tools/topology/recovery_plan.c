@@ -23,6 +23,10 @@ static void add_nodes(const struct recovery *recovery, json_t *items)
 				json_string(
 					node->lost ? "it is fenced already, and is decommissioned once it is replaced"
 						   : "it can never return, and is decommissioned once it is replaced"));
+	for (const struct map_region *region = map->regions; region < map->regions + map->region_count; region++)
+		if (recovery_readmits(recovery, region))
+			add(items, "region", region->name, true, "readmit",
+				json_string("its fence is lifted for the new nodes; the lost ones stay fenced"));
 	for (uint32_t i = 0; i < file->topology.region_count; i++)
 		if (map_region_find(map, file->topology.regions[i].name) == NULL)
 			add(items, "region", file->topology.regions[i].name, true, "join",
@@ -84,6 +88,8 @@ static void add_group(json_t *items, const char *kind, const char *name, enum lo
 				"it has no keys of its own, and starts empty; a directory is rebuilt from its homes"));
 	else if (fate == FATE_LOST_IN_PART)
 		add(items, kind, name, true, "none", json_string(LOST_IN_PART_TEXT));
+	else if (fate == FATE_CLOSED)
+		add(items, kind, name, true, "none", json_string(CLOSED_TEXT));
 }
 
 void recovery_show_plan(const struct recovery *recovery)
@@ -99,7 +105,7 @@ void recovery_show_plan(const struct recovery *recovery)
 	add_unusable_targets(recovery, items);
 	add_group(items, "meta", "meta", plan->meta);
 	for (const struct policy_fate *at = plan->policies; at < plan->policies + plan->policy_count; at++) {
-		if (at->fate == FATE_LOST || policy_is_lost(map, at->name))
+		if (at->fate == FATE_LOST || (at->fate != FATE_CLOSED && policy_is_lost(map, at->name)))
 			add(items, "policy", at->name, true, "restore", describe_restore(map, at->name));
 		else
 			add_group(items, "policy", at->name, at->fate);

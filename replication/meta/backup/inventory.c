@@ -292,6 +292,10 @@ bool meta_inventory_mark_lost_policy(struct cluster_map *map, const struct backu
 	if (lost == NULL)
 		return meta_refuse(result, STATUS_NOT_FOUND, 0, TEXTS("there is no policy ", name),
 			TEXTS("see `domctl policy list`"));
+	if (policy_is_closed(map, lost))
+		return meta_refuse(result, STATUS_CONFLICT, 0,
+			TEXTS("policy ", name, " is closed, and gets no new shards"),
+			TEXTS("see docs/operations/lost-owner.md"));
 	if (count_shards_on_lost_nodes(map, lost, &shards) < shards || shards == 0)
 		return meta_refuse(result, STATUS_CONFLICT, 0,
 			TEXTS("policy ", name, " has not lost the nodes of all its shards"),

@@ -1348,6 +1348,19 @@ static void test_a_lost_policy_takes_its_erasure_records_along(void **state)
 	assert_false(removed_target_lost_erasures(&map->inventory->removed, &eu, 0));
 }
 
+static void test_a_closed_policy_is_not_marked_as_lost(void **state)
+{
+	(void)state;
+	back_up_own_policies();
+	struct policy *policy = &map->policies[map_policy_by_name(map, "us") - map->policies];
+
+	assert_int_equal(fence_nodes_of("us").status, STATUS_OK);
+	policy->owners = policy->store_in;
+	policy->read_from.count = 0;
+	assert_refused(mark_lost("us"), STATUS_CONFLICT, "is closed");
+	assert_false(policy_is_unfilled(map, "us"));
+}
+
 static void test_level_4_cannot_lose_a_policy(void **state)
 {
 	(void)state;
@@ -1422,6 +1435,7 @@ int main(void)
 		TEST(test_level_4_sees_an_unfilled_policy_as_unrestored),
 		TEST(test_a_lost_policy_is_unfilled_until_its_own_backup_is_restored),
 		TEST(test_a_lost_policy_takes_its_erasure_records_along),
+		TEST(test_a_closed_policy_is_not_marked_as_lost),
 		TEST(test_level_4_cannot_lose_a_policy),
 	};
 
