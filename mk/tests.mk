@@ -81,7 +81,7 @@ FUZZ_SOURCES_txn_document := tests/fuzz/fuzz_txn_document.c client/view/txn_docu
 FUZZ_LIBS_txn_document    := $(LIBS_view)
 FUZZERS += fields
 FUZZ_SOURCES_fields := tests/fuzz/fuzz_fields.c client/session.c server/redis/glob.c wire/certificate.c wire/pem.c \
-	wire/trace.c $(call sources,policy) $(filter-out tests/%,$(FUZZ_SOURCES_frame))
+	wire/hold.c wire/trace.c $(call sources,policy) $(filter-out tests/%,$(FUZZ_SOURCES_frame))
 FUZZ_LIBS_fields    := $(FUZZ_LIBS_rebuild)
 FUZZERS += change
 FUZZ_SOURCES_change := tests/fuzz/fuzz_change.c $(filter-out tests/%,$(FUZZ_SOURCES_map))
