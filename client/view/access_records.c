@@ -30,7 +30,7 @@ const char *access_gap_text(uint8_t reason)
 
 enum access_class access_class_of(const struct log_record *record)
 {
-	if (record->outcome == OUTCOME_DENIED || record->outcome == OUTCOME_RESIDENCY)
+	if (record->outcome >= OUTCOME_DENIED)
 		return CLASS_REFUSALS;
 	return record->action <= ACTION_CHECK || record->action == ACTION_LOOKUP ? CLASS_READS : CLASS_WRITES;
 }

@@ -22,6 +22,8 @@ enum log_action {
 	ACTION_SET_HOME,
 	ACTION_MOVE,
 	ACTION_ERASE,
+	ACTION_HOLD, /* From here on, level 5. Released readers see a put. */
+	ACTION_RELEASE,
 	ACTION_COUNT,
 };
 
@@ -32,6 +34,8 @@ enum log_outcome {
 	OUTCOME_UNKNOWN, /* The write may have been applied. */
 	OUTCOME_DENIED,
 	OUTCOME_RESIDENCY,
+	OUTCOME_HELD, /* Level 5: a legal hold refused the write, or deferred the erasure. Released readers see
+			 `denied`. */
 	OUTCOME_COUNT,
 };
 

@@ -23,6 +23,7 @@ static void check_round_trip(const struct log_record *record)
 	if (!log_decoder_next(&decoder, &again))
 		abort();
 	assert(again.time_ms == record->time_ms && again.key == record->key && again.subject == record->subject);
+	assert(again.action == record->action && again.outcome == record->outcome);
 	assert(bytes_equal(again.actor.principal, record->actor.principal));
 	assert(record->gap != GAP_NONE || (log_action_name(again.action) && log_outcome_name(again.outcome)));
 }

@@ -80,6 +80,7 @@ static void request_cell(FILE *out, const json_t *request, const struct html_col
 	html_text(out, field_text(request, "policy"));
 	html_element(out, "small",
 		strcmp(outcome, "ok") == 0	  ? "Accepted"
+		: strcmp(outcome, "held") == 0	  ? "Deferred by a legal hold"
 		: strcmp(outcome, "unknown") == 0 ? "Outcome unknown"
 						  : "Not accepted");
 }

@@ -121,7 +121,7 @@ static void take_record(void *arg, const struct access_query *query, uint64_t id
 	count_in(trail->accessors, actor_row(&record->actor), record);
 	if (is_request)
 		add_request(trail, policy, record);
-	else if (!about_home)
+	else if (!about_home && record->action != ACTION_HOLD && record->action != ACTION_RELEASE)
 		count_key_access(trail, query, record);
 	if (about_home || record->outcome != OUTCOME_OK || strcmp(policy, trail->directory) == 0)
 		return;

@@ -9,6 +9,7 @@
 #include "server/node/access_log/internal.h"
 #include "server/node/gateway/at_once.h"
 #include "wire/alias.h"
+#include "wire/hold.h"
 #include "wire/large.h"
 
 /* An addition is recorded as a get and a put. */
@@ -94,12 +95,24 @@ static struct logged_key describe_prefix(const struct cluster_map *map, struct b
 	return described;
 }
 
+/* The erasure of a key or prefix is recorded as a delete, whether or not it is deferred. */
+static uint8_t action_of_hold_edit(struct bytes value)
+{
+	struct hold_edit edit;
+
+	if (!hold_edit_decode(value, &edit) || edit.action == HOLD_PLACE)
+		return ACTION_HOLD;
+	return edit.action == HOLD_RELEASE ? ACTION_RELEASE : ACTION_DELETE;
+}
+
 static uint8_t action_of(const struct message_request *ask)
 {
 	const struct request_info *info = request_info(ask->operation);
 
 	if (info->scope == REQUEST_ON_PREFIX)
 		return info->traits & REQUEST_LONG_POLL ? ACTION_WATCH : ACTION_SCAN;
+	if (ask->operation == OPERATION_HOLD)
+		return action_of_hold_edit(ask->value);
 	if (info->scope == REQUEST_ON_SUBJECT)
 		return ask->version != 0 ? ACTION_MOVE : ACTION_ERASE;
 	if (!operation_is_write(ask->operation))
@@ -170,6 +183,8 @@ static uint8_t outcome_of(const struct logged_request *request, enum status stat
 		return OUTCOME_DENIED;
 	case STATUS_RESIDENCY_REFUSED:
 		return OUTCOME_RESIDENCY;
+	case STATUS_HELD:
+		return OUTCOME_HELD;
 	default:
 		return request->writes && status_maybe_applied(status) ? OUTCOME_UNKNOWN : 0;
 	}

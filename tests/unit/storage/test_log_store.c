@@ -166,6 +166,51 @@ static void records_survive_encoding(void **state)
 		assert_false(encoder.body.overflow);
 }
 
+/* Decodes one record without a subject by the released rules: the last time counts, and no other tag is known. */
+static struct log_record decode_as_released(struct unpacker *body)
+{
+	struct log_record record = { 0 };
+
+	while ((record.action = unpack_u8(body)) == 0x40)
+		record.time_ms = unpack_u64(body);
+	record.outcome = unpack_u8(body);
+	record.key = unpack_u64(body);
+	assert_true(unpack_end(body));
+	return record;
+}
+
+static void released_readers_can_read_the_records_of_holds(void **state)
+{
+	const struct log_record plain = { .time_ms = 5, .action = ACTION_GET, .outcome = OUTCOME_OK };
+	const uint8_t cases[][4] = { { ACTION_HOLD, OUTCOME_OK, ACTION_PUT, OUTCOME_OK },
+		{ ACTION_RELEASE, OUTCOME_NOT_FOUND, ACTION_PUT, OUTCOME_NOT_FOUND },
+		{ ACTION_ERASE, OUTCOME_HELD, ACTION_ERASE, OUTCOME_DENIED } };
+
+	(void)state;
+	for (size_t i = 0; i < sizeof(cases) / sizeof(*cases); i++) {
+		struct log_record record = { .time_ms = 5, .action = cases[i][0], .outcome = cases[i][1] };
+		uint8_t body[2 * LOG_RECORD_MAX];
+		struct log_encoder encoder;
+		struct log_decoder decoder;
+		struct unpacker added;
+
+		log_encoder_init(&encoder, body, sizeof(body));
+		assert_true(log_encoder_add(&encoder, &plain));
+		const size_t start = encoder.body.size;
+
+		assert_true(log_encoder_add(&encoder, &record));
+		unpack_init(&added, bytes_of(body + start, encoder.body.size - start));
+		record = decode_as_released(&added);
+		assert_true(record.time_ms == 5 && record.action == cases[i][2] && record.outcome == cases[i][3]);
+		assert_true(log_encoder_add(&encoder, &plain));
+		log_decoder_init(&decoder, pack_result(&encoder.body));
+		assert_true(log_decoder_next(&decoder, &record) && log_decoder_next(&decoder, &record));
+		assert_true(record.time_ms == 5 && record.action == cases[i][0] && record.outcome == cases[i][1]);
+		assert_true(log_decoder_next(&decoder, &record));
+		assert_true(record.time_ms == 5 && record.action == ACTION_GET && record.outcome == OUTCOME_OK);
+	}
+}
+
 static void size_limit_trims_without_a_finding(void **state)
 {
 	(void)state;
@@ -281,6 +326,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(records_survive_encoding),
+		cmocka_unit_test(released_readers_can_read_the_records_of_holds),
 		STORE_TEST(size_limit_trims_without_a_finding),
 		STORE_TEST(age_limit_trims_an_idle_log),
 		STORE_TEST(deleted_segment_is_not_taken_for_trimming),
