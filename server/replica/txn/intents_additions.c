@@ -32,12 +32,14 @@ static bool commits_at(const struct txn_piece *piece, uint64_t version)
 /* --- preparing ---------------------------------------------------------------------------------------------- */
 
 /* T15: the counter stays within 64 bits whichever of its prepared additions commit, in any order. A counter that has
- * expired takes no further ones, so that it can be deleted. */
+ * expired takes no further ones, so that it can be deleted. Nor does a preserved one (LH1): the addition that is
+ * prepared may create it, and this one would then overwrite it. */
 static enum status check_sharing(struct driver *driver, struct change_record *change, struct bytes key, int64_t amount)
 {
 	__int128_t lowest = amount < 0 ? amount : 0, highest = amount > 0 ? amount : 0;
 	struct counter counter;
 	uint32_t count = 0;
+	bool preserved = false;
 
 	SHARERS_EACH(other, driver, key)
 	{
@@ -46,8 +48,10 @@ static enum status check_sharing(struct driver *driver, struct change_record *ch
 	}
 	if (count == 0)
 		return STATUS_OK;
-	const enum status status = counter_find(driver, change, key, &counter);
-	if (status == STATUS_OK && (count >= SHARERS_MAX || expire_reached(counter.state, change) ||
+	enum status status = counter_find(driver, change, key, &counter);
+	if (status == STATUS_OK)
+		status = holds_preserve(driver, change, key, &preserved);
+	if (status == STATUS_OK && (preserved || count >= SHARERS_MAX || expire_reached(counter.state, change) ||
 					   counter.value + lowest < INT64_MIN || counter.value + highest > INT64_MAX))
 		change->outcome.status = STATUS_TXN_ABORTED;
 	return status;

@@ -1,11 +1,13 @@
 /* One shard's part in transactions across shards. The test plays the client and the other participant. */
 #include "tests/unit/server/driver_cluster.h"
 
+#include "policy/map/subject.h"
 #include "replication/group/hlc.h"
 #include "replication/txn/outcome.h"
 #include "server/replica/txn/intents.h"
 #include "server/replica/watch/changes.h"
 #include "tests/unit/server/txn_parts.h"
+#include "wire/hold.h"
 
 #define MARKER "s/\xffm\1\1\1\1\1\1\1\1\2\2\2\2\2\2\2\2"
 enum { PEER = SHARD_GROUP + 1, SECOND_US = 1000000 };
@@ -1111,6 +1113,29 @@ static void test_an_overflow_is_refused_before_the_commit_point(void **state)
 	assert_int_equal(refused.masked_sum, (uint64_t)INT64_MAX ^ 0x1234);
 }
 
+static void test_only_one_addition_creates_a_preserved_counter(void **state)
+{
+	static const struct hold_row row = { .hold_count = 1, .holds = { { .id = 1, .preserves = true } } };
+	static uint8_t key[LARGE_KEY_SIZE], value[HOLD_ROW_SIZE_MAX], memory[2 * LARGE_KEY_SIZE];
+	const uint16_t shape = subject_shape_of(&(struct map_binding){ .subject = SUBJECT_BY_KEY });
+	const struct txn_step first = attempt(1);
+	struct packer parts;
+
+	(void)state;
+	pack_init(&parts, memory, sizeof(memory));
+	txn_part_pack(&(struct txn_part){ .kind = TXN_PUT,
+			      .key = subject_hold_key(shape, bytes_text("n"), key),
+			      .value = hold_row_encode(&row, value) },
+		&parts);
+	assert_int_equal(status_of((struct command){ .kind = COMMAND_TXN, .value = pack_result(&parts) }), STATUS_OK);
+	const uint64_t version = add(first, 1);
+
+	assert_int_equal(status_of(piece_of(attempt(2), 1, TXN(adding("n", 2, INT64_MIN)))), STATUS_TXN_ABORTED);
+	resolve(first, version);
+	assert_int_equal(status_of(piece_of(attempt(3), 1, TXN(adding("n", 2, INT64_MIN)))), STATUS_HELD);
+	assert_counter("1", version);
+}
+
 /* --- ranges ------------------------------------------------------------------------------------------------- */
 
 static void test_a_range_sees_earlier_entries_of_its_batch(void **state)
@@ -1194,6 +1219,7 @@ int main(void)
 		TEST(test_the_order_of_locks_does_not_matter),
 		TEST(test_additions_are_written_in_the_order_of_their_versions),
 		TEST(test_additions_with_equal_versions_are_written_together),
+		TEST(test_only_one_addition_creates_a_preserved_counter),
 		TEST(test_reads_wait_for_an_overtaken_addition),
 		TEST(test_an_overflow_is_refused_before_the_commit_point),
 		TEST(test_a_range_sees_earlier_entries_of_its_batch),
