@@ -2,6 +2,7 @@
 #include "wire/command_records.h"
 
 #include "base/codec.h"
+#include "base/large_key.h"
 
 static void row_codec(struct codec codec, struct record_row *row)
 {
@@ -22,14 +23,40 @@ static void cursor_codec(struct codec codec, struct record_cursor *cursor)
 CODEC_ENCODER(record_cursor_encode, cursor_codec, struct record_cursor)
 CODEC_ITERATOR(record_cursor_next, cursor_codec, struct record_cursor)
 
+void records_begin_add_if(const struct record_condition *condition, struct packer *step)
+{
+	pack_u8(step, RECORDS_ADD_IF);
+	pack_bytes(step, condition->key);
+	pack_u64(step, condition->version);
+}
+
+struct bytes records_step_split(struct bytes step, struct record_condition *condition)
+{
+	struct record_condition found = { 0 };
+	struct unpacker items;
+
+	unpack_init(&items, step);
+	if (unpack_u8(&items) == RECORDS_ADD_IF) {
+		found.key = unpack_bytes(&items, LARGE_KEY_SIZE);
+		found.version = unpack_u64(&items);
+		step = unpack_raw(&items, items.size - items.at);
+		if (items.bad || found.key.size == 0 || step.size == 0 || *(const uint8_t *)step.data != RECORDS_ADD)
+			step = bytes_of(NULL, 0);
+	}
+	if (condition != NULL)
+		*condition = found;
+	return step;
+}
+
 uint8_t records_step_kind(struct bytes step)
 {
+	struct record_condition condition;
 	struct unpacker items;
 	struct record_row row;
 	struct record_cursor cursor;
 	unsigned count = 0;
 
-	unpack_init(&items, step);
+	unpack_init(&items, records_step_split(step, &condition));
 	const uint8_t kind = unpack_u8(&items);
 
 	while (kind == RECORDS_ADD && record_row_next(&items, &row))
@@ -44,5 +71,7 @@ uint8_t records_step_kind(struct bytes step)
 	}
 	const unsigned count_max = kind == RECORDS_DELIVERED ? RECORD_CURSORS_MAX : RECORDS_PER_STEP_MAX;
 
-	return unpack_end(&items) && count > 0 && count <= count_max ? kind : 0;
+	if (!unpack_end(&items) || count == 0 || count > count_max)
+		return 0;
+	return condition.key.size > 0 ? RECORDS_ADD_IF : kind;
 }

@@ -10,6 +10,7 @@ enum records_step {
 	RECORDS_ADD = 1,   /* struct record_row */
 	RECORDS_DELIVERED, /* struct record_cursor. They replace all of the shard's cursors. */
 	RECORDS_PRUNE,	   /* The positions of the rows to delete, as u64, rising. */
+	RECORDS_ADD_IF,	   /* Level 5: struct record_condition, and then a whole RECORDS_ADD step. */
 };
 enum {
 	RECORD_BODY_MAX = 704, /* Bytes. */
@@ -31,6 +32,19 @@ struct record_cursor {
 	uint64_t store; /* Changes if the target's URL may lead to another store. */
 	uint64_t position;
 };
+
+/* The step does nothing unless the row with this key has this version. Version 0 expects no row. */
+struct record_condition {
+	struct bytes key;
+	uint64_t version;
+};
+enum { RECORD_CONDITION_HEAD_SIZE = 1 + 4 + 8 }; /* Bytes that a RECORDS_ADD_IF adds, besides its key. */
+
+/* Begins a RECORDS_ADD_IF. The caller appends the RECORDS_ADD. */
+void records_begin_add_if(const struct record_condition *condition, struct packer *step);
+/* Returns the RECORDS_ADD within a RECORDS_ADD_IF, or nothing if that is malformed. Returns any other step whole, with
+ * an empty key in the condition. `condition` may be NULL. */
+struct bytes records_step_split(struct bytes step, struct record_condition *condition);
 
 void record_row_encode(const struct record_row *row, struct packer *packer);
 void record_cursor_encode(const struct record_cursor *cursor, struct packer *packer);

@@ -5,7 +5,7 @@
 #include "base/text.h"
 #include "wire/message.h"
 
-enum { FORMAT = 1 };
+enum { FORMAT = 1, FOUND_BIT = 0x80 };
 
 static void hold_codec(struct codec codec, struct hold *hold)
 {
@@ -25,6 +25,16 @@ static uint8_t level_of(const struct hold_row *row)
 	return row->hold_count > 0 ? HOLD_DEFERS_ERASURE : HOLD_NONE;
 }
 
+static void progress_codec(struct codec codec, struct deferred_erasure *erasure)
+{
+	uint8_t progress = erasure->stage | (erasure->found ? FOUND_BIT : 0);
+
+	codec_u8(codec, &progress);
+	CODEC_SET(codec, erasure->stage, progress & (uint8_t)~FOUND_BIT);
+	CODEC_SET(codec, erasure->found, (progress & FOUND_BIT) != 0);
+	CODEC_CHECK(codec, erasure->stage <= DEFERRED_CLEARED);
+}
+
 static void row_codec(struct codec codec, struct hold_row *row)
 {
 	CODEC_CLEAR(codec, row);
@@ -41,7 +51,7 @@ static void row_codec(struct codec codec, struct hold_row *row)
 		struct deferred_erasure *erasure = &row->erasures[i];
 
 		codec_enum(codec, &erasure->kind, DEFERRED_SUBJECT, DEFERRED_PREFIX);
-		codec_bool(codec, &erasure->deleted);
+		progress_codec(codec, erasure);
 		codec_u64(codec, &erasure->requested_us);
 		codec_bytes(codec, &erasure->name, KEY_SIZE_MAX);
 		name_bytes += erasure->name.size;

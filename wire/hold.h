@@ -29,11 +29,21 @@ struct hold {
 
 enum deferred_kind { DEFERRED_SUBJECT = 1, DEFERRED_KEY, DEFERRED_PREFIX };
 
+/* How far the erasure of a key or prefix has come since the last hold ended (LH4). */
+enum deferred_stage {
+	DEFERRED_DUE,	   /* Its keys must be deleted. */
+	DEFERRED_DELETED,  /* It needs its erasure record. */
+	DEFERRED_RECORDED, /* A restore may have written keys before that record, so they must be deleted again. */
+	DEFERRED_REFOUND,  /* That second deletion has found keys, and is not complete. */
+	DEFERRED_CLEARED,  /* It needs another record, for the backups that have those keys. */
+};
+
 struct deferred_erasure {
 	uint8_t kind;	       /* enum deferred_kind */
-	bool deleted;	       /* Its keys have been deleted, and only its erasure record is missing. */
+	uint8_t stage;	       /* enum deferred_stage */
 	uint64_t requested_us; /* Unix time of the first request. */
 	struct bytes name;
+	bool found; /* It has deleted a key. */
 };
 
 /* A row without holds remains until its erasures have run. */

@@ -5,6 +5,7 @@
 
 #include "policy/backup/need.h"
 #include "policy/map/reach.h"
+#include "policy/map/restore_table.h"
 #include "policy/map/subject_binding.h"
 
 static void target_codec(struct codec codec, struct inheritance_target *entry)
@@ -120,7 +121,7 @@ static void head_codec(struct codec codec, struct inheritance *inheritance)
 	lineage_codec(codec, &inheritance->lineage);
 	lineage_inventoried_codec(codec, &inheritance->lineage);
 	removed_targets_codec(codec, &inheritance->removed, NULL);
-	codec_bool(codec, &inheritance->awaited);
+	CODEC_FLAGS(codec, &inheritance->awaited, &inheritance->has_holds);
 }
 
 void inheritance_encode(const struct cluster_map *predecessor, bool awaited, struct packer *packer)
@@ -128,7 +129,8 @@ void inheritance_encode(const struct cluster_map *predecessor, bool awaited, str
 	struct inheritance head = { .id_next = predecessor->id_next,
 		.lineage = predecessor->lineage,
 		.removed = predecessor->inventory->removed,
-		.awaited = awaited };
+		.awaited = awaited,
+		.has_holds = predecessor->restores->has_holds };
 
 	memcpy(head.cluster, predecessor->cluster, sizeof(head.cluster));
 	head_codec(codec_writer(packer), &head);

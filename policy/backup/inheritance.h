@@ -16,7 +16,8 @@ struct inheritance { /* The lists borrow from the encoded bytes. */
 	uint64_t id_next;
 	struct lineage lineage; /* The predecessor's, with `inventoried`. */
 	struct removed_targets removed;
-	bool awaited; /* The operator wants all of it back, and has not merely selected a part. */
+	bool awaited;	/* The operator wants all of it back, and has not merely selected a part. */
+	bool has_holds; /* As in struct restore_table. Level 5. */
 	struct bytes targets, policies, feeds;
 };
 

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "policy/map/inventory.h"
+#include "policy/map/restore_table.h"
 
 enum { SETTINGS_FORMAT = 1 };
 
@@ -75,7 +76,7 @@ static uint64_t listing_digest(const struct cluster_map *map)
 		digest = hash64_seeded(bytes_of(target->identity, sizeof(target->identity)), digest);
 		digest = hash64_seeded(bytes_of(target->history, sizeof(target->history)), digest);
 	}
-	return digest;
+	return digest + map->restores->has_holds;
 }
 
 uint64_t settings_digest(const struct cluster_map *map)

@@ -39,7 +39,8 @@ struct restore_table *restore_table_init(void *memory, const struct map_limits *
 void restore_table_clear(struct restore_table *table)
 {
 	table->count = table->task_count = table->claim_count = table->drill_count = 0;
-	table->is_drill = table->awaits_restore = table->all_unfilled = table->has_lost_policy = false;
+	table->is_drill = table->awaits_restore = table->all_unfilled = table->has_lost_policy = table->has_holds =
+		false;
 }
 
 void restore_table_copy(const struct restore_table *table, struct restore_table *to)
@@ -49,6 +50,7 @@ void restore_table_copy(const struct restore_table *table, struct restore_table 
 	to->awaits_restore = table->awaits_restore;
 	to->all_unfilled = table->all_unfilled;
 	to->has_lost_policy = table->has_lost_policy;
+	to->has_holds = table->has_holds;
 	to->claim_count = table->claim_count;
 	memcpy(to->claims, table->claims, sizeof(to->claims));
 	to->drill_count = table->drill_count <= to->drill_max ? table->drill_count : 0;
@@ -139,7 +141,7 @@ static void drills_codec(struct codec codec, struct restore_table *table, struct
 static bool has_state(const struct restore_table *table, uint8_t level)
 {
 	return (level >= FEATURE_CLUSTER_RESTORE && (table->is_drill || table->awaits_restore)) ||
-	       (level >= FEATURE_UNFILLED && table->has_lost_policy);
+	       (level >= FEATURE_UNFILLED && (table->has_lost_policy || table->has_holds));
 }
 
 void restore_table_codec(struct codec codec, struct restore_table *table, uint8_t level, struct map_cutter *cutter)
@@ -158,7 +160,7 @@ void restore_table_codec(struct codec codec, struct restore_table *table, uint8_
 	if (head & HAS_STATE) {
 		if (level >= FEATURE_UNFILLED)
 			CODEC_FLAGS(codec, &table->is_drill, &table->awaits_restore, &table->all_unfilled,
-				&table->has_lost_policy);
+				&table->has_lost_policy, &table->has_holds);
 		else
 			CODEC_FLAGS(codec, &table->is_drill, &table->awaits_restore);
 		CODEC_CHECK(codec, !table->all_unfilled || table->awaits_restore);
@@ -185,7 +187,8 @@ uint64_t restore_table_digest(const struct restore_table *table)
 	uint64_t digest = hash64(bytes_of(table->claims, table->claim_count * sizeof(*table->claims)));
 	struct packer packer;
 
-	digest += table->is_drill + 2U * table->awaits_restore + 4U * table->all_unfilled + 8U * table->has_lost_policy;
+	digest += table->is_drill + 2U * table->awaits_restore + 4U * table->all_unfilled +
+		  8U * table->has_lost_policy + 16U * table->has_holds;
 	for (uint32_t i = 0; i < table->drill_count; i++)
 		digest = hash64_seeded(bytes_of(&table->drills[i], sizeof(table->drills[i])), digest);
 	for (const struct restore_record *record = table->records; record < table->records + table->count; record++) {

@@ -71,6 +71,8 @@ struct restore_table {
 	bool all_unfilled;
 	/* Level 5: the cluster has lost a policy of its own, so its map has an inventory even without ancestors. */
 	bool has_lost_policy;
+	/* Level 5: this cluster or an ancestor has placed a legal hold, so the backups of any home may have one. */
+	bool has_holds;
 };
 
 /* For map.c. A map whose limits have no room for all restores gets none, which is no error: such maps only route. */

@@ -10,7 +10,7 @@ static uint8_t kind_of(uint8_t action)
 
 static bool is_of_node(uint8_t action)
 {
-	return action >= RESTORE_ADOPT && action <= RESTORE_RELEASE_PRUNE;
+	return (action >= RESTORE_ADOPT && action <= RESTORE_RELEASE_PRUNE) || action == RESTORE_NOTE_HOLDS;
 }
 
 static bool has_request(uint8_t action)

@@ -23,7 +23,9 @@ enum restore_action {
 	RESTORE_EXPIRE,	     /* id: a verified restore whose writes domctl did not start. */
 	/* An administrator's, in CHANGE_RESTORE. */
 	RESTORE_RECORD_DRILL, /* tasks: those that another cluster has run, with their sources and final progress. */
-	RESTORE_ACTION_LAST = RESTORE_RECORD_DRILL,
+	/* A node's, in CHANGE_RESTORE_STEP. Level 5. */
+	RESTORE_NOTE_HOLDS, /* Sets `has_holds`. */
+	RESTORE_ACTION_LAST = RESTORE_NOTE_HOLDS,
 };
 
 struct restore_change {

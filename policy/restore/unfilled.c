@@ -3,6 +3,7 @@
 
 #include <string.h>
 
+#include "base/text.h"
 #include "policy/backup/need.h"
 #include "policy/map/awaited.h"
 #include "policy/map/inventory.h"
@@ -61,6 +62,35 @@ bool map_has_lost_policy(const struct cluster_map *map)
 		if (policy_is_lost(map, map->inventory->policies[i].name))
 			return true;
 	return false;
+}
+
+bool policy_may_hide_holds(const struct cluster_map *map, const struct policy *policy)
+{
+	return map->restores->has_holds && policy != NULL && policy_is_unfilled(map, policy->name);
+}
+
+const struct policy *home_hiding_holds(const struct cluster_map *map, const struct map_binding *binding, uint64_t home)
+{
+	for (unsigned i = 0; binding != NULL && binding->subject != SUBJECT_NONE && i < binding->among_count; i++) {
+		const struct policy *policy = map_policy_find(map, binding->among[i]);
+
+		if ((binding->among[i] == home || !subject_may_live_in(binding, home)) &&
+			policy_may_hide_holds(map, policy))
+			return policy;
+	}
+	return NULL;
+}
+
+const char *unfilled_explain_holds(const struct cluster_map *map, const struct policy *home, char *out, size_t size)
+{
+	struct text text;
+
+	text_init(&text, out, size);
+	text_add(&text, "policy ");
+	text_add(&text, home->name);
+	text_add(&text, " is not restored yet, and its backups may have a legal hold; ");
+	text_add(&text, unfilled_fix(map));
+	return out;
 }
 
 const char *unfilled_fix(const struct cluster_map *map)

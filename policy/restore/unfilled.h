@@ -1,7 +1,8 @@
 /* Unfilled policies: those whose keys `cluster restore` has yet to bring back. A key that such a policy lacks may be in
  * a backup, so its state is unknown. From FEATURE_UNFILLED on:
  *
- * UF1: it serves only restores and erasures (server/node/restore/unfilled.c).
+ * UF1: it serves only restores and erasures (server/node/restore/unfilled.c). It serves no erasure of a subject's data
+ *      if its backups may have legal holds (LH7 of docs/internals/holds.md).
  * UF2: it is not backed up (replication/meta/backup/plan.c).
  * UF3: no change of bindings takes keys out of it, or puts served keys into it. While it has no binding, unbound keys
  *      count as its keys (replication/meta/meta_rules.c).
@@ -24,6 +25,14 @@ bool policy_is_given_up(const struct cluster_map *map, const char *name);
  */
 bool policy_is_lost(const struct cluster_map *map, const char *name);
 bool map_has_lost_policy(const struct cluster_map *map);
+
+/* Whether the policy is unfilled, and its backups may have legal holds that the cluster does not know. */
+bool policy_may_hide_holds(const struct cluster_map *map, const struct policy *policy);
+/* Such a home of the binding, if a subject of it may live there; otherwise NULL. `home` is the ID of the policy in
+ * which the subject was found, or 0. The binding may be NULL, or have no subjects. */
+const struct policy *home_hiding_holds(const struct cluster_map *map, const struct map_binding *binding, uint64_t home);
+/* Writes why the erasure is refused into `out`, and returns that. */
+const char *unfilled_explain_holds(const struct cluster_map *map, const struct policy *home, char *out, size_t size);
 
 /* Advice on how to make the unfilled policies serve. */
 const char *unfilled_fix(const struct cluster_map *map);

@@ -33,7 +33,7 @@ struct hold_verdict hold_place(struct hold_row *row, const struct hold *hold, ui
 	row->holds[row->hold_count++].id = id;
 	/* A key may be written again during this hold, so an erasure that has begun must start over. */
 	for (uint32_t i = 0; i < row->erasure_count; i++)
-		row->erasures[i].deleted = false;
+		row->erasures[i].stage = DEFERRED_DUE;
 	return (struct hold_verdict){ .changed = true, .id = id };
 }
 
@@ -107,8 +107,36 @@ uint64_t hold_next_end_us(const struct hold_row *row)
 	return next_us;
 }
 
-void hold_drop_first_erasure(struct hold_row *row)
+void hold_drop_erasure(struct hold_row *row, uint32_t at)
 {
-	assert(row->erasure_count > 0);
-	memmove(row->erasures, row->erasures + 1, --row->erasure_count * sizeof(*row->erasures));
+	assert(at < row->erasure_count);
+	memmove(&row->erasures[at], &row->erasures[at + 1], (--row->erasure_count - at) * sizeof(*row->erasures));
+}
+
+bool hold_needs_record(const struct deferred_erasure *erasure)
+{
+	return erasure->stage == DEFERRED_DELETED || erasure->stage == DEFERRED_CLEARED;
+}
+
+void hold_note_deletion(struct hold_row *row, bool found, bool complete)
+{
+	struct deferred_erasure *erasure = &row->erasures[0];
+
+	assert(row->erasure_count > 0 && !hold_needs_record(erasure));
+	erasure->found = erasure->found || found;
+	if (found && erasure->stage == DEFERRED_RECORDED)
+		erasure->stage = DEFERRED_REFOUND;
+	if (complete && erasure->stage == DEFERRED_RECORDED)
+		hold_drop_erasure(row, 0);
+	else if (complete)
+		erasure->stage = erasure->stage == DEFERRED_DUE ? DEFERRED_DELETED : DEFERRED_CLEARED;
+}
+
+void hold_note_record(struct hold_row *row)
+{
+	assert(row->erasure_count > 0 && hold_needs_record(&row->erasures[0]));
+	if (row->erasures[0].stage == DEFERRED_DELETED)
+		row->erasures[0].stage = DEFERRED_RECORDED;
+	else
+		hold_drop_erasure(row, 0);
 }

@@ -20,6 +20,12 @@ struct hold_verdict hold_defer(struct hold_row *row, enum deferred_kind kind, st
 /* Releases the holds whose end has come, and returns whether there were any. */
 bool hold_release_ended(struct hold_row *row, uint64_t now_us);
 uint64_t hold_next_end_us(const struct hold_row *row); /* UINT64_MAX if no hold has an end. */
-void hold_drop_first_erasure(struct hold_row *row);
+void hold_drop_erasure(struct hold_row *row, uint32_t at);
+
+/* Whether the next step of a key's or prefix's erasure is a record. Otherwise it is a deletion. */
+bool hold_needs_record(const struct deferred_erasure *erasure);
+/* These advance the row's first erasure, and drop it after its last step. `complete`: no key of it is left. */
+void hold_note_deletion(struct hold_row *row, bool found, bool complete);
+void hold_note_record(struct hold_row *row);
 
 #endif

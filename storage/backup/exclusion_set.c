@@ -208,6 +208,7 @@ struct findings {
 	enum status status;
 	uint64_t erased, moved, moved_earlier;
 	char home[POLICY_NAME_MAX];
+	bool is_prefix;	     /* The row stands for all keys that start with its key. */
 	bool has_later_copy; /* Another part of the restore has the subject as of a later version. */
 };
 
@@ -236,7 +237,7 @@ static void find_key(struct findings *found, const char *policy)
 		const struct shape *shape = &found->set->shapes[i];
 		const bool whole = shape->prefix_size == 0;
 
-		if (shape->subject_by == SUBJECT_NONE && shape->prefix_size <= key.size)
+		if (shape->subject_by == SUBJECT_NONE && shape->prefix_size <= key.size && !(whole && found->is_prefix))
 			look_up(found, whole ? EXCLUSION_KEY : EXCLUSION_PREFIX,
 				hash_keyed(whole ? key : bytes_of(key.data, shape->prefix_size), shape->secret), policy,
 				&found->erased);
@@ -389,16 +390,11 @@ static bool destination_lacks(const struct backup_exclusions *set, const struct 
 	return false;
 }
 
-enum status backup_exclusions_judge(struct backup_exclusions *set, const struct backup_row *row,
-	struct backup_verdict *verdict, struct backup_error *error)
+static enum status judge(
+	struct findings found, const char *home, struct backup_verdict *verdict, struct backup_error *error)
 {
-	return backup_exclusions_judge_in(set, row, NULL, verdict, error);
-}
-
-enum status backup_exclusions_judge_in(struct backup_exclusions *set, const struct backup_row *row, const char *home,
-	struct backup_verdict *verdict, struct backup_error *error)
-{
-	struct findings found = { .set = set, .row = row, .status = STATUS_OK };
+	const struct backup_exclusions *set = found.set;
+	const struct backup_row *row = found.row;
 
 	if (home != NULL)
 		find_key(&found, home);
@@ -421,4 +417,22 @@ enum status backup_exclusions_judge_in(struct backup_exclusions *set, const stru
 		snprintf(verdict->home, sizeof(verdict->home), "%s", destination != NULL ? destination->name : "");
 	}
 	return found.status == STATUS_OK ? STATUS_OK : scratch_failed(found.status, error);
+}
+
+enum status backup_exclusions_judge(struct backup_exclusions *set, const struct backup_row *row,
+	struct backup_verdict *verdict, struct backup_error *error)
+{
+	return backup_exclusions_judge_in(set, row, NULL, verdict, error);
+}
+
+enum status backup_exclusions_judge_in(struct backup_exclusions *set, const struct backup_row *row, const char *home,
+	struct backup_verdict *verdict, struct backup_error *error)
+{
+	return judge((struct findings){ .set = set, .row = row }, home, verdict, error);
+}
+
+enum status backup_exclusions_judge_prefix(struct backup_exclusions *set, const struct backup_row *row,
+	const char *home, struct backup_verdict *verdict, struct backup_error *error)
+{
+	return judge((struct findings){ .set = set, .row = row, .is_prefix = true }, home, verdict, error);
 }

@@ -36,5 +36,8 @@ enum status backup_exclusions_judge(struct backup_exclusions *set, const struct 
  * `home` may be NULL. */
 enum status backup_exclusions_judge_in(struct backup_exclusions *set, const struct backup_row *row, const char *home,
 	struct backup_verdict *verdict, struct backup_error *error) MUST;
+/* The same for all keys that start with the row's key. They are ERASED only if one exclusion covers them all. */
+enum status backup_exclusions_judge_prefix(struct backup_exclusions *set, const struct backup_row *row,
+	const char *home, struct backup_verdict *verdict, struct backup_error *error) MUST;
 
 #endif

@@ -49,7 +49,8 @@ struct backup_replay {
 	uint64_t checked_version, checked_destination; /* Of that marker, if it counts. */
 	uint64_t checked_id;
 	uint32_t checked_generation;
-	bool has_holds; /* A hold row has been returned. */
+	struct hash128 selected; /* The subject that note_selected() has noted last. */
+	bool has_holds;		 /* A hold row has been returned. */
 };
 
 /* --- objects ------------------------------------------------------------------------------------------------ */
@@ -289,6 +290,37 @@ static enum status add_clear(
 	return STATUS_OK;
 }
 
+/* The key under which the scratch store notes that the subject of a key is selected. No stored row has it. */
+static struct bytes selection_key(const struct subject *subject, struct bytes key, uint8_t out[LARGE_KEY_SIZE])
+{
+	const struct bytes hold = subject_hold_key(subject_shape_of(subject->binding), key, out);
+
+	out[LARGE_KEY_SIZE - 1] = 1; /* The index of a hold row is 0. */
+	return hold;
+}
+
+/* A prefix can select a subject's keys without its name, which owns the hold row. The note is a deletion, so no walk
+ * returns it. */
+static enum status note_selected(struct backup_replay *replay, const struct backup_record *record)
+{
+	const struct backup_replay_options *options = &replay->options;
+	uint8_t memory[LARGE_KEY_SIZE];
+	struct subject subject;
+
+	if (options->selects == NULL || record->kind != BACKUP_RECORD_PUT ||
+		!map_feature(options->rules, FEATURE_HOLDS) || !options->selects(options->arg, record->key) ||
+		subject_of_key(options->rules, record->key, &subject) != SUBJECT_KEY_USER ||
+		hash128_equal(subject.hash, replay->selected))
+		return STATUS_OK;
+	const struct bytes key = selection_key(&subject, record->key, memory);
+
+	replay->selected = subject.hash;
+	if (options->selects(options->arg, key))
+		return STATUS_OK;
+	return backup_scratch_put(
+		replay->scratch, &(struct backup_record){ .kind = BACKUP_RECORD_DELETE, .stamp = 1, .key = key });
+}
+
 static enum status load_changes(struct backup_replay *replay, struct backup_error *error)
 {
 	struct backup_record record;
@@ -302,6 +334,8 @@ static enum status load_changes(struct backup_replay *replay, struct backup_erro
 			kept = add_clear(replay, &bounds, &record);
 		else if (record.stamp > piece_start(replay->options.policy, record.hash))
 			kept = backup_scratch_put(replay->scratch, &record);
+		if (kept == STATUS_OK)
+			kept = note_selected(replay, &record);
 	}
 	if (status == STATUS_END)
 		kept = backup_scratch_commit(replay->scratch);
@@ -339,6 +373,8 @@ static enum status load_markers(struct backup_replay *replay, struct backup_erro
 				subject_of_key(replay->options.rules, record.key, &subject) == SUBJECT_KEY_RESERVED &&
 				subject_row_of(subject.binding, record.key) == SUBJECT_ROW_MARKER))
 			kept = backup_scratch_put(replay->scratch, &record);
+		if (kept == STATUS_OK)
+			kept = note_selected(replay, &record);
 	}
 	if (status == STATUS_END)
 		kept = backup_scratch_commit(replay->scratch);
@@ -428,6 +464,17 @@ static enum status check_preserved(struct backup_replay *replay, struct backup_r
 	return status == STATUS_NOT_FOUND ? STATUS_OK : status;
 }
 
+static enum status check_selected(struct backup_replay *replay, struct backup_row *row)
+{
+	uint8_t key[LARGE_KEY_SIZE];
+	struct backup_record note;
+	const enum status status =
+		backup_scratch_get(replay->scratch, selection_key(&row->subject, row->key, key), &note);
+
+	row->guards_selection = status == STATUS_OK;
+	return status == STATUS_NOT_FOUND ? STATUS_OK : status;
+}
+
 static bool marker_counts(const struct backup_replay *replay, const struct backup_record *marker)
 {
 	return is_stored(replay, marker) && !had_expired(&replay->options, marker) &&
@@ -505,7 +552,7 @@ static enum status make_row(struct backup_replay *replay, const struct backup_re
 		return binding->policy == replay->policy && !expired ? STATUS_OK : STATUS_NOT_FOUND;
 	switch (subject_in_binding(rules, binding, record->key, &row->subject)) {
 	case SUBJECT_KEY_USER:
-		status = check_preserved(replay, row);
+		status = replay->phase == WALK_HOLDS ? check_selected(replay, row) : check_preserved(replay, row);
 		if (status != STATUS_OK)
 			return status;
 		return expired && !row->preserved ? STATUS_NOT_FOUND : check_subject(replay, row);

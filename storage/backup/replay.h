@@ -45,8 +45,9 @@ struct backup_row {
 	/* From the subject's marker in `home`. Both are 0 for a directory entry, and for a key without a subject. */
 	uint64_t subject_id;
 	uint32_t generation;
-	bool preserved; /* A legal hold keeps the key, even if `expires_us` has passed. */
-	bool large;	/* `value` is the manifest of a large value. */
+	bool preserved;	       /* A legal hold keeps the key, even if `expires_us` has passed. */
+	bool guards_selection; /* This is a hold row, and `selects` has accepted a key of its subject. */
+	bool large;	       /* `value` is the manifest of a large value. */
 };
 
 struct backup_replay_options { /* Everything is borrowed until the replay is closed. */
@@ -64,6 +65,8 @@ struct backup_replay_options { /* Everything is borrowed until the replay is clo
 	bool (*progress)(void *arg, uint64_t done, uint64_t total);
 	/* Optional. Whether the exclusions of this cluster count; by default all do. */
 	bool (*obeys)(void *arg, const uint8_t cluster[LINEAGE_ID_SIZE]);
+	/* Optional. Whether the restore wants this key. It only sets `guards_selection`, and drops no row. */
+	bool (*selects)(void *arg, struct bytes key);
 	void *arg;
 	bool skips_damaged_exclusions; /* The operator accepts that what they erased comes back. */
 	uint64_t uneven_end; /* Not 0: the changes up to it count too, as far as each shard has archived them. */

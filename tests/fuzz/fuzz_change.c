@@ -131,7 +131,8 @@ static void fill_restore(struct change *change, struct step step)
 		restore.request.mode = RESTORE_WRITE;
 		restore.task.progress.state = 1 + step.c % RESTORE_CANCELLED;
 	}
-	if (restore.action >= RESTORE_ADOPT && restore.action <= RESTORE_RELEASE_PRUNE)
+	if ((restore.action >= RESTORE_ADOPT && restore.action <= RESTORE_RELEASE_PRUNE) ||
+		restore.action == RESTORE_NOTE_HOLDS)
 		restore.node = node;
 	pack_init(&packer, task_bytes, sizeof(task_bytes));
 	restore_task_encode(&restore.task, &packer);

@@ -92,6 +92,8 @@ class Model:
     half_erased: set[Value] = field(default_factory=set)
     # Values whose erasure this cluster has accepted. They can return only after a loss of its records.
     accepted: set[Value] = field(default_factory=set)
+    # Once a hold has been placed, an unfilled home makes the cluster refuse erasures under its binding.
+    has_had_hold: bool = False
     # Acknowledged writes that an access log must have.
     logged_writes: dict[str, int] = field(default_factory=lambda: dict.fromkeys(ROWS, 0))
 

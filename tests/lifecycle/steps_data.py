@@ -237,6 +237,8 @@ def erase(world: World, keys: list[str], step: str, *command: str) -> None:
     site, model, subject = world.site, world.model, subject_of(keys[0])
     if site.recovery and not site.recovery.has_begun:
         return
+    if subject is not None and model.has_had_hold and site.expectations.unfilled & set(model.rules.homes):
+        return
     command += ("--as-region", writer_region(world, keys[0]))
     if not available(world, RECEIPT | inherited(world, keys)) or model.bound_for.keys() & keys:
         return erase_without_receipt(world, keys, step, command)

@@ -39,6 +39,7 @@ def hold_subject(world: World, subject: str, preserve: str, node: str) -> None:
     insist(world.site, "access", "grant", "client:operator", f"{subject}/", "--rights", "hold")
     flags = ("--preserve",) if preserve == "yes" else ()
     insist(world.site, "subject", "hold", subject, "--reason", "a lawsuit", *flags, *as_home(world, subject))
+    world.model.has_had_hold = True
     before = exported(world, subject)
     expect_held(world, subject, "key", "erase", key)
     expect_held(world, subject, "subject", "erase", subject, "--wait")

@@ -1,4 +1,4 @@
-/* Legal holds: rules LH1 to LH5 in docs/internals/holds.md. The invariant is that no operation removes held data.
+/* Legal holds: rules LH1 to LH6 in docs/internals/holds.md. The invariant is that no operation removes held data.
  * Clients use the product's routing, and the checks read what a client would. */
 #include <stdio.h>
 #include <stdlib.h>
@@ -347,12 +347,29 @@ static void play_workload(struct world *world)
 
 /* --- a wrong clock ------------------------------------------------------------------------------------------ */
 
-static uint64_t record_count(void)
+static const struct driver *home_leader(void)
 {
 	const struct rig_subject subject = subject_of(0);
 	const struct rig_leader leader = rig_await_leader(&run.rig, &subject, 0);
 
-	return failed() ? 0 : driver_records(leader.hosted->driver)->count;
+	return failed() ? NULL : leader.hosted->driver;
+}
+
+static uint64_t record_count(void)
+{
+	const struct driver *leader = home_leader();
+
+	return leader != NULL ? driver_records(leader)->count : 0;
+}
+
+/* What a receipt's `found` rests on. */
+static bool was_found(struct bytes name)
+{
+	const struct hash128 hash = hash_keyed(name, world_newest_map(run.world)->hash_secret);
+	const struct driver *leader = home_leader();
+	struct record_found record;
+
+	return leader != NULL && driver_record_find(leader, record_id_of_deleted(hash), &record) == STATUS_OK;
 }
 
 static void defer(struct bytes name, enum deferred_kind kind)
@@ -376,6 +393,7 @@ static void play_clock(struct world *world)
 	expect(insist(placing_of(0, true, until_us)), STATUS_OK, "a hold");
 	defer(key_of(0, KEY_KEPT), DEFERRED_KEY);
 	defer(key_of(0, 2), DEFERRED_PREFIX);
+	defer(key_of(0, KEYS), DEFERRED_KEY);
 	struct world_node *leader = rig_await_leader(&run.rig, &subject, 0).at;
 
 	if (failed())
@@ -395,12 +413,20 @@ static void play_clock(struct world *world)
 	}
 	await_absence(0, KEY_KEPT, "its hold has ended");
 	await_absence(0, 2, "its hold has ended");
-	story_wait_ms(world, 5000);
-	if (!failed() && (record_count() != 2 || version_of(0, 3) == 0))
-		world_fail(world, "the two deferred erasures must leave one record each, and spare the other keys");
+	story_wait_ms(world, 8000);
+	if (!failed() && (record_count() != 3 + 2 || version_of(0, 3) == 0))
+		world_fail(world, "the three deferred erasures must leave one record each, and spare the other keys");
+	if (!failed() && (!was_found(key_of(0, KEY_KEPT)) || !was_found(key_of(0, 2)) || was_found(key_of(0, KEYS))))
+		world_fail(world, "exactly the two erasures that deleted a key must have that on record");
 }
 
 /* --- a restore ---------------------------------------------------------------------------------------------- */
+
+static void restore(struct world *world, const struct planned_restore *plan)
+{
+	if (!failed() && !restore_job_wait(restore_job_start(world, plan, 0)))
+		world_fail(world, "the restore of held subjects fails");
+}
 
 /* The backup has keys whose TTL had passed under a hold, one from its base and one from its changes. The cluster then
  * loses the holds and the keys. The restore must bring back both. */
@@ -424,8 +450,7 @@ static void play_restore(struct world *world)
 		release(i, holds[i]);
 		await_absence(i, KEY_EXPIRING, "its hold is released");
 	}
-	if (!restore_job_wait(restore_job_start(world, &plan, 0)))
-		world_fail(world, "the restore of held subjects fails");
+	restore(world, &plan);
 	story_wait_ms(world, 3000);
 	for (unsigned i = 0; i < 2 && !failed(); i++) {
 		if (version_of(i, KEY_EXPIRING) == 0)
@@ -434,6 +459,92 @@ static void play_restore(struct world *world)
 		release(i, holds[i]);
 		await_absence(i, KEY_EXPIRING, "its restored hold is released");
 	}
+}
+
+/* The prefix selects a key of each subject, but not the subject's name. A third subject has no such key. */
+static void restore_prefixes(struct world *world)
+{
+	uint64_t holds[3];
+	struct planned_restore plans[2];
+
+	for (unsigned i = 0; i < 3 && !failed(); i++) {
+		create(2 + i);
+		holds[i] = insist(placing_of(2 + i, true, 0))->version;
+		(void)backups_complete(world, i == 0);
+	}
+	for (unsigned i = 0; i < 2 && !failed(); i++) {
+		const struct restore_flags flags = { .policy = "first",
+			.prefix = i == 0 ? "seg/2" BACKUP_UNTRACKED "3" : "tag" BACKUP_UNTRACKED "3" };
+
+		if (!restore_planner_plan(world, flags, &plans[i]))
+			return;
+	}
+	for (unsigned i = 0; i < 3 && !failed(); i++)
+		release(2 + i, holds[i]);
+	for (unsigned i = 0; i < 2 && !failed(); i++) {
+		restore(world, &plans[i]);
+		expect(insist(put_of(2 + i, 3)), STATUS_HELD, "a write to a key that was restored by its prefix");
+	}
+	expect(insist(put_of(4, 3)), STATUS_OK, "a write to a subject that no prefix has selected");
+}
+
+/* LH6: the backup has a hold with deferred erasures. They run, the keys are written again, and the hold comes back. */
+static void restore_finished_erasures(struct world *world)
+{
+	struct planned_restore plan;
+
+	create(0);
+	const uint64_t hold = insist(placing_of(0, false, 0))->version;
+
+	defer(key_of(0, KEY_KEPT), DEFERRED_KEY);
+	defer(key_of(0, 2), DEFERRED_PREFIX);
+	(void)backups_complete(world, true);
+	if (failed() || !restore_planner_plan(world, (struct restore_flags){ .policy = "first" }, &plan))
+		return;
+	release(0, hold);
+	await_absence(0, 2, "its hold is released");
+	story_wait_ms(world, 5000);
+	create(0);
+	restore(world, &plan);
+	expect(insist(key_erasure_of(0)), STATUS_HELD, "an erasure under a restored hold");
+	release(0, hold);
+	story_wait_ms(world, 5000);
+	if (!failed() && (version_of(0, KEY_KEPT) == 0 || version_of(0, 2) == 0))
+		world_fail(world, "a restored erasure has run again, and deleted a new key");
+}
+
+/* LH4: a write lands between the keeper's deletion and its record, as that of a running restore can. */
+static void write_before_record(struct world *world)
+{
+	create(6);
+	const uint64_t hold = insist(placing_of(6, false, 0))->version;
+	const struct rig_subject subject = subject_of(6);
+
+	defer(key_of(6, KEY_KEPT), DEFERRED_KEY);
+	release(6, hold);
+	const struct rig_leader leader = rig_await_leader(&run.rig, &subject, 0);
+
+	while (!failed() && rig_row(leader, key_of(6, KEY_KEPT)).version != 0)
+		story_wait_ms(world, 1);
+	const uint64_t records = failed() ? 0 : driver_records(leader.hosted->driver)->count;
+
+	expect(insist(put_of(6, KEY_KEPT)), STATUS_OK, "a write during an erasure");
+	await_absence(6, KEY_KEPT, "it was written before its erasure had ended");
+	story_wait_ms(world, 3000);
+	if (!failed() && driver_records(leader.hosted->driver)->count != records + 3)
+		world_fail(world, "a key that was deleted again needs another record");
+}
+
+static void play_erasures(struct world *world)
+{
+	if (!begin(world, true) || !rig_allow_target(&run.rig))
+		return;
+	world->stats.faults++;
+	restore_finished_erasures(world);
+	if (!failed())
+		write_before_record(world);
+	if (!failed())
+		restore_prefixes(world);
 }
 
 static void workload_knobs(struct world_knobs *knobs)
@@ -467,5 +578,7 @@ static const struct scenario scenarios[] = {
 		play_clock },
 	{ "holds-restore", "a restore brings back holds, and the expired keys that they preserve", restore_knobs,
 		play_restore },
+	{ "holds-erasures", "a restore neither repeats nor undoes a deferred erasure, and a prefix brings its holds",
+		restore_knobs, play_erasures },
 };
 const struct stories stories_holds = { scenarios, sizeof(scenarios) / sizeof(scenarios[0]) };

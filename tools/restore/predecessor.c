@@ -8,6 +8,7 @@
 #include "policy/backup/inheritance.h"
 #include "policy/consent/approval.h"
 #include "policy/map/inventory.h"
+#include "policy/map/restore_table.h"
 #include "replication/meta/meta.h"
 #include "tools/cli/errors.h"
 #include "tools/restore/choice.h"
@@ -23,16 +24,21 @@ static const struct cluster_map *predecessor_of(const struct restore_plan *plan)
 	return memcmp(newest->cluster, plan->session.map->cluster, sizeof(newest->cluster)) != 0 ? newest : NULL;
 }
 
-struct owned_bytes restore_encode_inheritance(const struct cluster_map *predecessor, bool awaited)
+struct owned_bytes restore_encode_inheritance(
+	const struct restore_plan *plan, const struct cluster_map *predecessor, bool awaited)
 {
+	struct restore_table restores = *predecessor->restores;
+	struct cluster_map inherited = *predecessor;
 	struct packer packer;
 
+	restores.has_holds &= map_feature(plan->session.map, FEATURE_HOLDS); /* A released node cannot decode it. */
+	inherited.restores = &restores;
 	pack_init(&packer, NULL, 0);
-	inheritance_encode(predecessor, awaited, &packer);
+	inheritance_encode(&inherited, awaited, &packer);
 	const struct owned_bytes encoded = { .data = restore_must(malloc(packer.size)), .size = packer.size };
 
 	pack_init(&packer, encoded.data, encoded.size);
-	inheritance_encode(predecessor, awaited, &packer);
+	inheritance_encode(&inherited, awaited, &packer);
 	return encoded;
 }
 
@@ -41,7 +47,7 @@ struct owned_bytes restore_inheritance_of(const struct restore_plan *plan)
 	const struct cluster_map *predecessor = predecessor_of(plan);
 
 	return predecessor != NULL && map_feature(plan->session.map, FEATURE_INVENTORY)
-		       ? restore_encode_inheritance(predecessor, plan->session.invocation->in_cluster_restore)
+		       ? restore_encode_inheritance(plan, predecessor, plan->session.invocation->in_cluster_restore)
 		       : (struct owned_bytes){ 0 };
 }
 
@@ -50,7 +56,7 @@ static struct cluster_map *map_after_adoption(const struct restore_plan *plan, c
 {
 	struct cluster_map *map =
 		cluster_map_init(restore_must(calloc(1, cluster_map_size(&map_limits_default))), &map_limits_default);
-	struct owned_bytes inheritance = restore_encode_inheritance(predecessor, false);
+	struct owned_bytes inheritance = restore_encode_inheritance(plan, predecessor, false);
 	struct backup_change adoption = { .action = BACKUP_ADD_ANCESTORS,
 		.add_ancestors = { .ancestors.count = 1, .inheritance = owned(&inheritance) } };
 	void *storage = restore_must(malloc(backup_change_storage_size(&adoption)));

@@ -88,7 +88,7 @@ int restore_survey(const struct invocation *invocation, struct restore_survey *s
 	if (code == EXIT_OK)
 		code = read_points(&choice, survey);
 	if (code == EXIT_OK)
-		survey->inheritance = restore_encode_inheritance(survey->rules, invocation->in_cluster_restore);
+		survey->inheritance = restore_encode_inheritance(&plan, survey->rules, invocation->in_cluster_restore);
 	survey->ancestors = plan.ancestors;
 	free(choice.points);
 	free(choice.timeline.reaches);

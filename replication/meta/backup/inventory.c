@@ -252,6 +252,7 @@ void meta_inventory_await_all(struct cluster_map *map)
 void meta_inventory_adopt(struct cluster_map *map, const struct inheritance *inheritance, bool was_ancestor)
 {
 	adopt_lists(map, inheritance, was_ancestor);
+	map->restores->has_holds |= inheritance->has_holds && map_feature(map, FEATURE_HOLDS);
 	/* A restore of some part may have come first, and taken the lists. */
 	if (inheritance->awaited || map->restores->all_unfilled)
 		meta_inventory_await_all(map);

@@ -39,6 +39,13 @@ static bool obeys(void *arg, const uint8_t cluster[LINEAGE_ID_SIZE])
 	return history_obeys(run->map, &run->request->ancestors, run->rules, cluster);
 }
 
+static bool has_prefix(void *arg, struct bytes key)
+{
+	const struct restore_machine *run = arg;
+
+	return restore_selects(&run->request->selection, run->rules, key, &(struct subject){ 0 });
+}
+
 static enum status load_backup(struct restore_machine *run)
 {
 	const enum status status =
@@ -67,6 +74,7 @@ static enum status prepare(struct restore_machine *run)
 		.data_keys = run->data_keys,
 		.progress = on_progress,
 		.obeys = obeys,
+		.selects = run->request->selection.scope == RESTORE_PREFIX ? has_prefix : NULL,
 		.skips_damaged_exclusions = run->request->skips_lost_exclusions,
 		.arg = run };
 	const struct policy *then = map_policy_by_name(run->rules, source->policy);
@@ -143,7 +151,7 @@ static enum status check(struct restore_machine *run)
 /* Whether the row is selected and has not expired. */
 static bool screen_row(struct restore_machine *run, struct backup_row *row)
 {
-	if (!restore_selects(&run->request->selection, run->rules, row->key, &row->subject))
+	if (!row->guards_selection && !restore_selects(&run->request->selection, run->rules, row->key, &row->subject))
 		return false;
 	if (row->expires_us != 0 && row->expires_us <= run->port.moment.wall_us && !row->preserved) {
 		run->progress.counts[RESTORE_EXPIRED] += !restore_is_upload_row(row->key);

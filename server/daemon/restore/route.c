@@ -4,6 +4,7 @@
 #include "base/time_units.h"
 #include "client/routing/router.h"
 #include "policy/map/reach.h"
+#include "replication/subject/hold_edit.h"
 #include "server/daemon/restore/writer_internal.h"
 #include "storage/backup/rules.h"
 #include "wire/alias.h"
@@ -177,6 +178,48 @@ static enum status route_subject(
 	return put_in_batch(writer, route, subject->hash.low, &row);
 }
 
+/* LH6: an erasure that has run would otherwise run again, and delete the keys that were written since. One that had
+ * begun has left none of its keys in the backup. Any other has run if an exclusion covers it. */
+static enum status drop_finished_erasures(
+	struct restore_writer *writer, struct backup_row stored, const char *home, struct hold_row *holds)
+{
+	for (uint32_t i = holds->erasure_count; i-- > 0;) {
+		const struct deferred_erasure *erasure = &holds->erasures[i];
+		struct backup_verdict verdict;
+
+		if (erasure->kind == DEFERRED_SUBJECT) /* Its exclusion covers the hold row too. */
+			continue;
+		stored.key = erasure->name;
+		const enum status status = (erasure->kind == DEFERRED_PREFIX ? backup_exclusions_judge_prefix
+									     : backup_exclusions_judge_in)(
+			writer->exclusions, &stored, home, &verdict, writer->error);
+
+		if (status != STATUS_OK)
+			return status;
+		if (erasure->stage != DEFERRED_DUE || verdict.fate == BACKUP_FATE_ERASED)
+			hold_drop_erasure(holds, i);
+	}
+	return STATUS_OK;
+}
+
+static __attribute__((noinline)) enum status route_holds(struct restore_writer *writer, const struct backup_row *stored,
+	struct restore_row row, const char *home, const char *moved_to)
+{
+	uint8_t value[HOLD_ROW_SIZE_MAX];
+	struct hold_row holds;
+
+	if (!hold_row_decode(row.value, &holds)) {
+		restore_count_refused(writer, &row, "a legal hold has an unknown format; upgrade this cluster");
+		return STATUS_OK;
+	}
+	const enum status status = drop_finished_erasures(writer, *stored, home, &holds);
+
+	if (status != STATUS_OK || holds.hold_count + holds.erasure_count == 0)
+		return status;
+	row.value = hold_row_encode(&holds, value);
+	return route_key(writer, &row, moved_to);
+}
+
 /* STATUS_NOT_LEADER: the row must wait for the shard `writer->awaited`. */
 static enum status try_route(
 	struct restore_writer *writer, const struct backup_row *stored, const struct restore_row *row)
@@ -193,6 +236,8 @@ static enum status try_route(
 		writer->progress->counts[RESTORE_EXCLUDED]++;
 	if (verdict.fate != BACKUP_FATE_KEPT)
 		return STATUS_OK;
+	if (key_is_hold_row(row->key))
+		return route_holds(writer, stored, *row, home, verdict.home);
 	return stored->kind == BACKUP_ROW_SUBJECT ? route_subject(writer, &stored->subject, *row, verdict.home)
 						  : route_key(writer, row, verdict.home);
 }

@@ -35,6 +35,17 @@ void erasure_record_pack(const struct exclusion_record *record, struct bytes sal
 	record_row_encode(&row, rows);
 }
 
+void erasure_record_pack_as(struct hash128 id, const struct exclusion_record *record, struct packer *rows)
+{
+	uint8_t body[RECORD_BODY_MAX];
+	struct packer packer;
+
+	pack_init(&packer, body, sizeof(body));
+	exclusion_record_encode(record, &packer);
+	assert(!packer.overflow);
+	record_row_encode(&(struct record_row){ .id = id, .body = pack_result(&packer) }, rows);
+}
+
 bool erasure_records_valid(struct bytes step)
 {
 	struct exclusion_record record;
@@ -142,9 +153,26 @@ void erasure_records_submit(struct node *node, struct hosted *hosted, struct byt
 	if (driver_leads(hosted->driver) && pending_take(node, &step_type, &token) != NULL) {
 		driver_propose(hosted->driver, &command, 0, token, node_time(node));
 		node_touch(node, hosted);
-	} else if (records_step_kind(step) == RECORDS_ADD && leader != 0 && leader != node_self(node)) {
+	} else if (records_step_kind(records_step_split(step, NULL)) == RECORDS_ADD && leader != 0 &&
+		   leader != node_self(node)) {
 		erasure_records_offer(node, leader, hosted->group, 0, step);
 	}
+}
+
+void erasure_records_submit_if(
+	struct node *node, struct hosted *hosted, const struct record_condition *condition, struct bytes step)
+{
+	struct buffer *whole = buffer_new(RECORD_CONDITION_HEAD_SIZE + condition->key.size + step.size);
+	struct packer packer;
+
+	assert(map_feature(node_map_in_force(node), FEATURE_HOLDS));
+	if (whole == NULL)
+		return;
+	pack_init(&packer, whole->data, whole->size);
+	records_begin_add_if(condition, &packer);
+	pack_raw(&packer, step.data, step.size);
+	erasure_records_submit(node, hosted, pack_result(&packer));
+	buffer_unref(whole);
 }
 
 void erasure_records_offered(struct node *node, uint64_t from, struct bytes body)
@@ -156,12 +184,14 @@ void erasure_records_offered(struct node *node, uint64_t from, struct bytes body
 	struct hosted *hosted = node_hosted(node, unpack_u64(&unpacker));
 	const uint64_t token = unpack_u64(&unpacker);
 	const struct bytes step = unpack_raw(&unpacker, unpacker.size - unpacker.at);
+	const struct bytes rows = records_step_split(step, NULL);
 
-	if (unpacker.bad || !erasure_records_valid(step) || hosted == NULL || hosted == node_meta(node) ||
-		hosted->doomed || driver_is_witness(hosted->driver) ||
+	if (unpacker.bad || !erasure_records_valid(rows) ||
+		(rows.size < step.size && !map_feature(map, FEATURE_HOLDS)) || hosted == NULL ||
+		hosted == node_meta(node) || hosted->doomed || driver_is_witness(hosted->driver) ||
 		!backup_node_may_exclude(map, from, hosted->policy))
 		return;
-	if (!erasure_records_held(hosted, step)) {
+	if (!erasure_records_held(hosted, rows)) {
 		if (token != 0 || driver_leads(hosted->driver))
 			erasure_records_submit(node, hosted, step);
 	} else if (token != 0 && from == node_self(node)) {

@@ -20,12 +20,17 @@
 /* record_add.c */
 /* Appends a struct record_row with the item's version. Records with equal contents and `salt` get the same ID. */
 void erasure_record_pack(const struct exclusion_record *record, struct bytes salt, struct packer *rows);
+/* Appends a copy of a record, under an ID that can be looked up. */
+void erasure_record_pack_as(struct hash128 id, const struct exclusion_record *record, struct packer *rows);
 /* Whether the step is a RECORDS_ADD whose records can all be decoded. Any other record would fail every restore. */
 bool erasure_records_valid(struct bytes step);
 /* Whether the replica has applied every row of a RECORDS_ADD step. */
 bool erasure_records_held(const struct hosted *hosted, struct bytes step);
 /* Proposes a step, or forwards a RECORDS_ADD to the leader. Either may be lost, so the caller checks and repeats. */
 void erasure_records_submit(struct node *node, struct hosted *hosted, struct bytes step);
+/* Level 5. The same for a RECORDS_ADD that takes effect only if the condition holds when it is applied. */
+void erasure_records_submit_if(
+	struct node *node, struct hosted *hosted, const struct record_condition *condition, struct bytes step);
 /* Sends a RECORDS_ADD to a replica of the shard, which may be on this node. If that has the rows,
  * record_handover_held() and record_conversion_held() follow with `token`. Otherwise it submits them. */
 void erasure_records_offer(struct node *node, uint64_t to, uint64_t shard, uint64_t token, struct bytes step);

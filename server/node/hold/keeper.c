@@ -29,6 +29,7 @@ struct hold_keeper {
 	bool wanted;	      /* Another pass must start, at start_ns or later. */
 	uint64_t start_ns;    /* During a pass, when it began. */
 	uint64_t next_end_us; /* The earliest end of a hold that the last pass saw, or UINT64_MAX. */
+	uint64_t fenced_ns;   /* When it last closed the restore fence to a name. */
 	struct hold_counts counts;
 
 	/* The running pass. */
@@ -76,14 +77,14 @@ static void step_proposed(
 static const struct pending_type step_type = { .kind = PENDING_INTERNAL, .proposed = step_proposed };
 
 /* Adds the row to the parts. The guard keeps the step out of a copy that is not the valid one. */
-static void propose(struct visit *visit, bool changed)
+static void propose(struct visit *visit)
 {
 	uint8_t memory[SUBJECT_ROW_KEY_MAX];
 	const struct bytes key = subject_row_key(&visit->subject, SUBJECT_ROW_MARKER, memory);
 	struct marker_row marker;
 	uint64_t token;
 
-	hold_rows_pack(&visit->holds, changed, &visit->parts);
+	hold_rows_pack(&visit->holds, true, &visit->parts);
 	assert(!visit->parts.overflow);
 	if (marker_in_effect(visit->hosted, key, true, &marker) != STATUS_OK || marker.marker.state != SUBJECT_OPEN ||
 		pending_take(visit->node, &step_type, &token) == NULL)
@@ -108,7 +109,7 @@ static void queue_subject_erasure(struct visit *visit)
 			      .value = subject_job_encode(&job, value) },
 		&visit->parts);
 	visit->holds.row.erasure_count = 0;
-	propose(visit, true);
+	propose(visit);
 }
 
 static void pack_delete(struct visit *visit, struct bytes key)
@@ -134,7 +135,7 @@ static void start_reading_keys(struct visit *visit, struct bytes prefix, struct 
 
 /* Deletes the first keys under the prefix. The collector then removes the chunks of large values. The step has the map
  * epoch of the read, so it fails if the subject's hash range has left and come back since (J9). */
-static void delete_prefix(struct visit *visit, struct deferred_erasure *erasure)
+static void delete_prefix(struct visit *visit, const struct deferred_erasure *erasure)
 {
 	struct hold_keeper *keeper = visit->keeper;
 	struct row_reader *keys = keeper->keys;
@@ -154,14 +155,41 @@ static void delete_prefix(struct visit *visit, struct deferred_erasure *erasure)
 		count++;
 	}
 	const bool valid = keys->job.status == STATUS_OK && keeper->keys_version == visit->holds.version;
+	const bool complete = seen == keys->count && keys->last == NULL;
 
-	erasure->deleted = seen == keys->count && keys->last == NULL;
 	visit->map_epoch = keeper->keys_epoch;
-	if (valid && count == 0 && !erasure->deleted)
+	if (valid && count == 0 && !complete) {
 		start_reading_keys(visit, erasure->name, buffer_bytes(keys->last));
-	else if (valid)
-		propose(visit, erasure->deleted);
+	} else if (valid) {
+		hold_note_deletion(&visit->holds.row, count > 0, complete);
+		propose(visit);
+	}
 	subject_read_free(keys);
+}
+
+static void delete_key(struct visit *visit, struct bytes key)
+{
+	struct buffer *row = NULL;
+	const enum status status = engine_get(driver_engine(visit->hosted->driver), ENGINE_SPACE_KEYS, key, &row);
+
+	buffer_unref(row);
+	if (status != STATUS_OK && status != STATUS_NOT_FOUND)
+		return;
+	if (status == STATUS_OK)
+		pack_delete(visit, key);
+	hold_note_deletion(&visit->holds.row, status == STATUS_OK, true);
+	propose(visit);
+}
+
+/* The subject's name stands for the hold row, so that a running restore judges its deferred erasures again. */
+static void close_fence(struct visit *visit, const struct exclusion *item)
+{
+	const uint8_t *secret = node_map_in_force(visit->node)->hash_secret;
+
+	restore_fence_note(visit->node, item);
+	restore_fence_note(
+		visit->node, &(struct exclusion){ .kind = EXCLUSION_KEY, .hash = hash_keyed(visit->name, secret) });
+	visit->keeper->fenced_ns = node_now_ns(visit->node);
 }
 
 /* The record's ID depends on the row's version, so that each erasure has its own, and a new leader finds it. */
@@ -176,38 +204,43 @@ static void record_erasure(struct visit *visit, const struct deferred_erasure *e
 						   .origin = exclusion_origin_of(map) },
 		.policy_count = binding->among_count };
 	const uint64_t salt = htole64(visit->holds.version);
-	uint8_t memory[1 + RECORD_ROW_SIZE_MAX];
+	uint8_t memory[1 + 2 * RECORD_ROW_SIZE_MAX];
 	struct packer step;
 
 	memcpy(record.policies, binding->among, binding->among_count * sizeof(*binding->among));
 	pack_init(&step, memory, sizeof(memory));
 	pack_u8(&step, RECORDS_ADD);
 	erasure_record_pack(&record, bytes_of(&salt, sizeof(salt)), &step);
-	restore_fence_note(visit->node, &record.item);
+	if (erasure->found)
+		erasure_record_pack_as(record_id_of_deleted(record.item.hash), &record, &step);
 	if (!erasure_records_held(visit->hosted, pack_result(&step))) {
-		erasure_records_submit(visit->node, visit->hosted, pack_result(&step));
+		const struct record_condition unchanged = { bytes_of(visit->holds.key, sizeof(visit->holds.key)),
+			visit->holds.version };
+
+		erasure_records_submit_if(visit->node, visit->hosted, &unchanged, pack_result(&step));
 		return;
 	}
-	hold_drop_first_erasure(&visit->holds.row);
-	propose(visit, true);
+	close_fence(visit, &record.item);
+	hold_note_record(&visit->holds.row);
+	propose(visit);
 }
 
-/* LH4: a deferred erasure gets its record only after its keys were deleted in a transaction that found no hold. */
+/* LH4: a deferred erasure gets its record only after its keys were deleted, and both steps expect a row without holds.
+ * No restore writes the keys once the record is applied and the fence has drained, so they are then deleted again. */
 static void continue_erasure(struct visit *visit)
 {
-	struct deferred_erasure *erasure = &visit->holds.row.erasures[0];
+	const struct deferred_erasure *erasure = &visit->holds.row.erasures[0];
 
-	if (erasure->kind == DEFERRED_SUBJECT) {
+	if (erasure->kind == DEFERRED_SUBJECT)
 		queue_subject_erasure(visit);
-	} else if (erasure->deleted) {
+	else if (hold_needs_record(erasure))
 		record_erasure(visit, erasure);
-	} else if (erasure->kind == DEFERRED_PREFIX) {
+	else if (erasure->stage == DEFERRED_RECORDED && restore_fence_is_pending(visit->node, visit->keeper->fenced_ns))
+		return;
+	else if (erasure->kind == DEFERRED_PREFIX)
 		delete_prefix(visit, erasure);
-	} else {
-		pack_delete(visit, erasure->name);
-		erasure->deleted = true;
-		propose(visit, true);
-	}
+	else
+		delete_key(visit, erasure->name);
 }
 
 /* LH5: no replica compares a hold's end with a version or a clock. A hold lasts until an entry removes it, and a leader
@@ -224,7 +257,7 @@ static void take_step(struct visit *visit)
 	if (row->hold_count == 0)
 		continue_erasure(visit);
 	else if (probes_clock_is_confirmed(visit->node) && hold_release_ended(row, node_time(visit->node).wall_us))
-		propose(visit, true);
+		propose(visit);
 	buffer_unref(parts);
 }
 
@@ -312,6 +345,8 @@ static void end_pass(struct node *node, struct hold_keeper *keeper, bool complet
 	const uint64_t now_ns = node_now_ns(node);
 
 	drop_reads(keeper);
+	if (keeper->counting.subjects > 0 && !hold_rows_announce(node)) /* A rebuild of meta may have lost that. */
+		keeper->wanted = true;
 	if (complete)
 		keeper->counts = keeper->counting;
 	keeper->wanted = keeper->wanted || !complete;

@@ -44,6 +44,16 @@ static bool locates_subjects(const struct client_request *request)
 	return !request->plain && route->kind != ROUTE_SUBJECT;
 }
 
+/* LH7: the request erases a subject's data in a home whose holds may be only in its backups. */
+static bool may_override_hold(const struct cluster_map *map, const struct client_request *request)
+{
+	const struct message_request *ask = &request->message->ask;
+
+	return !request->plain && request_route(request)->kind == ROUTE_SUBJECT && belongs_to_erasure(ask) &&
+	       ask->operation != OPERATION_FEED_ACK && ask->operation != OPERATION_FEED_STATUS &&
+	       policy_may_hide_holds(map, request->policy);
+}
+
 /* A transaction that was prepared before the policy became unfilled must still release its locks. */
 static bool is_exempt(const struct message_request *ask)
 {
@@ -73,6 +83,7 @@ static const struct policy *unfilled_policy_of(const struct cluster_map *map, co
 static void refuse(const struct client_request *request, const struct policy *policy)
 {
 	const struct message_request *ask = &request->message->ask;
+	const struct cluster_map *map = node_map_in_force(request->loop);
 	const bool deletes = ask->operation == OPERATION_DELETE ||
 			     (ask->operation == OPERATION_TXN && only_erases_uploads(ask->value));
 	char detail[UNFILLED_TEXT_MAX];
@@ -83,7 +94,9 @@ static void refuse(const struct client_request *request, const struct policy *po
 	text_add(&text, "policy ");
 	text_add(&text, policy->name);
 	text_add(&text, deletes ? " is not restored yet; " : AWAITED_HOME_TEXT "key in its backups; ");
-	text_add(&text, unfilled_fix(node_map_in_force(request->loop)));
+	text_add(&text, unfilled_fix(map));
+	if (may_override_hold(map, request))
+		unfilled_explain_holds(map, policy, detail, sizeof(detail));
 	gateway_reply_begin(request->loop, &reply, request->message->request, STATUS_QUORUM_UNAVAILABLE);
 	reply.reply.more = true;
 	reply.reply.detail = bytes_text(detail);
@@ -92,7 +105,7 @@ static void refuse(const struct client_request *request, const struct policy *po
 
 static __attribute__((noinline)) bool check_while_restoring(const struct node *node, struct client_request *request)
 {
-	if (is_exempt(&request->message->ask))
+	if (is_exempt(&request->message->ask) && !may_override_hold(node_map_in_force(node), request))
 		return true;
 	if (locates_subjects(request)) {
 		request->at_once = false; /* Only a read with a slot gets unfilled_explain_miss(). */

@@ -1,6 +1,8 @@
 /* See hold_rows.h. */
 #include "server/node/subject/hold_rows.h"
 
+#include "policy/map/restore_table.h"
+#include "server/node/backup/restore_step.h"
 #include "server/node/core.h"
 #include "server/replica/hold/holds.h"
 
@@ -39,4 +41,12 @@ void hold_rows_pack(const struct stored_holds *holds, bool changed, struct packe
 		txn_part_pack(
 			&(struct txn_part){ .kind = TXN_PUT, .key = key, .value = hold_row_encode(&holds->row, value) },
 			parts);
+}
+
+bool hold_rows_announce(struct node *node)
+{
+	if (node_map_in_force(node)->restores->has_holds)
+		return true;
+	restore_send_step(node, &(struct restore_change){ .action = RESTORE_NOTE_HOLDS, .node = node_self(node) });
+	return false;
 }

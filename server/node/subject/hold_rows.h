@@ -8,6 +8,7 @@
 #include "wire/txn.h"
 
 struct hosted;
+struct node;
 
 /* Bytes that hold_rows_pack() adds at most. */
 enum { HOLD_PARTS_SIZE_MAX = 2 * (TXN_PART_HEAD_MAX + LARGE_KEY_SIZE) + HOLD_ROW_SIZE_MAX };
@@ -24,5 +25,8 @@ enum status hold_rows_read(const struct hosted *hosted, const struct map_binding
 	struct stored_holds *holds) MUST;
 /* Expects the version that was read. If `changed`, it also writes the row, or deletes it if it has become empty. */
 void hold_rows_pack(const struct stored_holds *holds, bool changed, struct packer *parts);
+
+/* LH7: whether the map says that the cluster has holds. If not, it asks meta for that, and the caller tries again. */
+bool hold_rows_announce(struct node *node);
 
 #endif

@@ -264,6 +264,14 @@ static struct bytes name_of(const struct pending *pending, const struct command 
 										      : command->key;
 }
 
+static bool places_hold(const struct pending *pending)
+{
+	struct hold_edit edit;
+
+	return pending_subject(pending)->concern == CONCERN_EDITS &&
+	       hold_edit_decode(buffer_bytes(pending->after), &edit) && edit.action == HOLD_PLACE;
+}
+
 bool hold_takes_over(struct node *node, struct hosted *hosted, struct pending *pending, const struct command *command,
 	const struct marker_row *marker)
 {
@@ -276,7 +284,8 @@ bool hold_takes_over(struct node *node, struct hosted *hosted, struct pending *p
 	bool takes_over = true;
 
 	if (subject_of_key(node_map_in_force(node), decision.name, &decision.subject) != SUBJECT_KEY_USER ||
-		hold_rows_read(hosted, decision.subject.binding, decision.name, &decision.holds) != STATUS_OK)
+		hold_rows_read(hosted, decision.subject.binding, decision.name, &decision.holds) != STATUS_OK ||
+		(places_hold(pending) && !hold_rows_announce(node)))
 		answer_busy(node, pending);
 	else if (concern != CONCERN_EDITS && decision.holds.row.hold_count == 0)
 		takes_over = false;

@@ -179,9 +179,15 @@ unsigned records_batch_bounds(struct bytes body)
 enum status records_apply(struct driver *driver, struct change_record *change)
 {
 	enum status status = STATUS_OK;
+	struct record_condition condition;
+	struct key_state row = { 0 };
 	struct unpacker items;
 
-	unpack_init(&items, change->command.value);
+	unpack_init(&items, records_step_split(change->command.value, &condition));
+	if (condition.key.size > 0)
+		status = apply_find(driver, change, condition.key, &row);
+	if (status != STATUS_OK || row.version != condition.version)
+		return status;
 	const uint8_t step = unpack_u8(&items);
 
 	if (step == RECORDS_ADD)

@@ -72,6 +72,28 @@ static void test_an_erasure_is_noted_once_or_refused(void **state)
 	assert_int_equal(row.erasure_count, 1);
 }
 
+static void test_keys_that_come_back_get_another_record(void **state)
+{
+	(void)state;
+	for (unsigned refound = 0; refound < 2; refound++) {
+		struct hold_row row = { .erasure_count = 1,
+			.erasures = { { DEFERRED_PREFIX, .name = bytes_text("c/1/") } } };
+
+		hold_note_deletion(&row, false, true);
+		assert_true(hold_needs_record(row.erasures) && !row.erasures[0].found);
+		hold_note_record(&row);
+		hold_note_deletion(&row, refound, false);
+		assert_false(hold_needs_record(row.erasures));
+		hold_note_deletion(&row, false, true);
+		assert_int_equal(row.erasure_count, refound);
+		if (!refound)
+			continue;
+		assert_true(hold_needs_record(row.erasures) && row.erasures[0].found);
+		hold_note_record(&row);
+		assert_int_equal(row.erasure_count, 0);
+	}
+}
+
 static void test_a_reason_is_one_line_of_text(void **state)
 {
 	static const char *const invalid[] = { "", "  ", "a\nb", "a\x1b[0m", "\xff", "M\xc3" };
@@ -87,6 +109,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_each_hold_has_its_own_id_and_end),
 		cmocka_unit_test(test_an_erasure_is_noted_once_or_refused),
+		cmocka_unit_test(test_keys_that_come_back_get_another_record),
 		cmocka_unit_test(test_a_reason_is_one_line_of_text),
 	};
 

@@ -1162,6 +1162,28 @@ static void test_only_a_whole_restore_fills_a_policy(void **state)
 	assert_false(map_has_unfilled_policy(map) || policy_is_given_up(map, "us"));
 }
 
+static void test_a_successor_knows_that_its_backups_may_have_holds(void **state)
+{
+	const struct restore_change note = { RESTORE_NOTE_HOLDS, .node = lost->nodes[0].id };
+	const struct change change = restore_change_of(&note);
+	const uint64_t rules_epoch = lost->backup.rules_epoch;
+
+	(void)state;
+	assert_refused(apply(lost, &change), STATUS_INVALID, "malformed");
+	lost->feature_level = FEATURE_HOLDS;
+	assert_int_equal(apply(lost, &change).status, STATUS_OK);
+	assert_true(lost->backup.rules_epoch > rules_epoch);
+	restore_first_stage();
+	const uint64_t eu = map_policy_by_name(map, "eu")->id, us = map_policy_by_name(map, "us")->id;
+	const struct map_binding binding = { .subject = SUBJECT_BY_SEGMENT, .among_count = 2, .among = { eu, us } };
+
+	assert_ptr_equal(home_hiding_holds(map, &binding, 0), map_policy_find(map, us));
+	assert_ptr_equal(home_hiding_holds(map, &binding, us), map_policy_find(map, us));
+	assert_null(home_hiding_holds(map, &binding, eu));
+	restore("us", lost);
+	assert_null(home_hiding_holds(map, &binding, 0));
+}
+
 static void test_an_unfilled_policy_is_not_backed_up(void **state)
 {
 	struct backup_change schedule = naming(BACKUP_SET_SCHEDULE, "us"), due = { .action = BACKUP_START_SCHEDULED };
@@ -1428,6 +1450,7 @@ int main(void)
 		TEST(test_only_cluster_restore_at_level_5_stops_a_policy),
 		TEST(test_only_a_whole_restore_fills_a_policy),
 		TEST(test_an_unfilled_policy_is_not_backed_up),
+		TEST(test_a_successor_knows_that_its_backups_may_have_holds),
 		TEST(test_no_binding_moves_keys_of_an_unfilled_policy),
 		TEST(test_unbound_keys_may_belong_to_an_unfilled_policy_without_bindings),
 		TEST(test_a_policy_stays_unfilled_if_it_is_created_again),

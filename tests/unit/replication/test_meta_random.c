@@ -338,6 +338,8 @@ static void random_restore(struct prng *prng, const struct cluster_map *map, str
 		restore = adopting(restore.request.id, node, &tasks[0]);
 	} else if (action == RESTORE_CLAIM_PRUNE || action == RESTORE_RELEASE_PRUNE) {
 		restore = (struct restore_change){ action, node, .id = map->backup.targets[1].id };
+	} else if (action == RESTORE_NOTE_HOLDS) {
+		restore = (struct restore_change){ action, .node = node };
 	} else if (action == RESTORE_RECORD_DRILL) {
 		memcpy(tasks[0].source.cluster, map->cluster, sizeof(map->cluster));
 		tasks[0].source.backup = map->id_next;

@@ -18,6 +18,7 @@
 #include "policy/backup/change.h"
 #include "policy/erasure/scope.h"
 #include "policy/map/inventory.h"
+#include "policy/map/restore_table.h"
 #include "policy/map/subject.h"
 #include "server/daemon/own_client.h"
 #include "server/node/backup/records.h"
@@ -1033,6 +1034,83 @@ static void a_pruned_record_leaves_the_index_of_a_later_one(void **state)
 	assert_int_equal(driver_records(driver)->count, count);
 }
 
+/* --- legal holds --- */
+
+static void a_record_with_a_stale_condition_is_not_added(void **state)
+{
+	const struct driver *driver = replica_of("near")->driver;
+	const uint64_t count = driver_records(driver)->count;
+	dom_call *put = wait_for(dom_put(own(), text("a/guard"), text("v"), NULL));
+	const uint64_t versions[] = { 0, dom_call_version(put, 0) - 1, dom_call_version(put, 0) };
+
+	(void)state;
+	dom_call_free(put);
+	for (unsigned i = 0; i < 3; i++) {
+		uint8_t step[128];
+		struct packer packer;
+
+		pack_init(&packer, step, sizeof(step));
+		records_begin_add_if(&(struct record_condition){ bytes_text("a/guard"), versions[i] }, &packer);
+		assert_int_equal(records_step_kind(pack_result(&packer)), 0);
+		pack_u8(&packer, RECORDS_ADD);
+		erasure_record_pack(&(struct exclusion_record){ .item.kind = EXCLUSION_KEY }, bytes_text("s"), &packer);
+		apply("near", (struct command){ .kind = COMMAND_RECORDS, .value = pack_result(&packer) });
+		assert_int_equal(driver_records(driver)->count, count + (i == 2));
+	}
+}
+
+static void hold(const char *subject, const char *key)
+{
+	assert_int_equal(outcome(dom_put(own(), text(key), text("v"), NULL)), DOM_OK);
+	assert_int_equal(outcome(dom_subject_hold(own(), text(subject), "a lawsuit", 0, 0, NULL)), DOM_OK);
+}
+
+static void a_home_does_not_record_the_erasure_of_a_held_subject(void **state)
+{
+	const struct driver *driver = replica_of("near")->driver;
+
+	(void)state;
+	hold("cust/held", "cust/held/k");
+	assert_true(map()->restores->has_holds);
+	const uint64_t count = driver_records(driver)->count;
+
+	expect_refusal(ERASE_SUBJECT, "cust/held", "cust/", "still has the name");
+	assert_int_equal(asked.answer.found_in, id_of("near"));
+	assert_int_equal(driver_records(driver)->count, count);
+	expect_confirmation(ERASE_SUBJECT, "cust/unknown", "cust/");
+}
+
+static void expect_refusal_for_holds(dom_call *call, enum dom_status status)
+{
+	assert_int_equal(dom_call_status(wait_for_erasure(call)), status);
+	assert_non_null(strstr(dom_call_message(call), "may have a legal hold"));
+	dom_call_free(call);
+}
+
+static void an_unfilled_home_that_may_have_holds_refuses_erasures(void **state)
+{
+	struct inventory *inventory = server->node->map->inventory;
+	const struct driver *driver = replica_of("near")->driver;
+
+	(void)state;
+	hold("cust/other", "cust/other/k");
+	assert_int_equal(outcome(dom_put(own(), text("cust/back/k"), text("v"), NULL)), DOM_OK);
+	const uint64_t count = driver_records(driver)->count;
+
+	inventory->policies[inventory->policy_count++] = (struct inherited_policy){
+		.name = "near", .unrestored = true, .awaited = true, .is_home = true, .unfilled = true
+	};
+	expect_refusal_for_holds(dom_subject_erase(own(), text("cust/back"), NULL), DOM_QUORUM_UNAVAILABLE);
+	expect_refusal_for_holds(dom_erase(own(), text("cust/back/k"), 0, NULL), DOM_QUORUM_UNAVAILABLE);
+	expect_refusal_for_holds(dom_erase(own(), text("cust/back/"), DOM_ERASE_PREFIX, NULL), DOM_QUORUM_UNAVAILABLE);
+	expect_refusal_for_holds(dom_erase(own(), text("cust/absent/k"), 0, NULL), DOM_RESIDENCY_REFUSED);
+	expect_refusal_for_holds(dom_subject_receipt(own(), text("cust/absent"), NULL, NULL), DOM_RESIDENCY_REFUSED);
+	assert_int_equal(driver_records(driver)->count, count);
+	assert_int_equal(outcome(dom_erase(own(), text("a/plain"), DOM_ERASE_NO_WAIT, NULL)), DOM_OK);
+	inventory->policy_count--;
+	assert_int_equal(outcome(dom_get(own(), text("cust/back/k"), NULL)), DOM_OK);
+}
+
 #define AT_LEVEL_3(test)                                                                                               \
 	{                                                                                                              \
 #test " at level 3", test, at_level_3, at_newest_level, NULL                                           \
@@ -1062,6 +1140,9 @@ int main(void)
 		cmocka_unit_test_setup(an_erasure_that_overlapped_a_level_2_restore_is_not_confirmed, with_cluster),
 		cmocka_unit_test_setup(a_cluster_without_backups_keeps_records, with_cluster),
 		cmocka_unit_test_setup(a_prepared_write_counts, with_cluster),
+		cmocka_unit_test_setup(a_record_with_a_stale_condition_is_not_added, with_cluster),
+		cmocka_unit_test_setup(a_home_does_not_record_the_erasure_of_a_held_subject, with_cluster),
+		cmocka_unit_test_setup(an_unfilled_home_that_may_have_holds_refuses_erasures, with_cluster),
 		AT_LEVEL_3(only_a_checked_name_is_excluded_from_every_policy),
 		AT_LEVEL_3(only_its_home_vouches_for_a_subject),
 		AT_LEVEL_3(a_target_that_is_added_meanwhile_gets_the_exclusion),

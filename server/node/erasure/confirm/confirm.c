@@ -7,6 +7,7 @@
 #include "base/text.h"
 #include "base/time_units.h"
 #include "policy/erasure/lost_changes.h"
+#include "policy/restore/unfilled.h"
 #include "server/node/access/erase_rights.h"
 #include "server/node/access/gate.h"
 #include "server/node/restore/restore.h"
@@ -186,6 +187,17 @@ static void await_release(const struct node *node, struct erase_poll *poll)
 				level != HOLD_NONE))
 			erase_poll_wait(poll, "shard ", hosted->group, " may have a legal hold on the subject");
 	}
+}
+
+/* LH7. The client ends the erasure only for a refusal; it would take a wait for progress. */
+static bool knows_holds(const struct cluster_map *map, const struct erase_poll *poll, char *why, size_t size)
+{
+	const struct policy *home = home_hiding_holds(map, map_binding_of(map, poll->query.known), poll->query.home);
+
+	if (home == NULL || poll->request.kind == ERASE_OLD_HOME)
+		return true;
+	unfilled_explain_holds(map, home, why, size);
+	return false;
 }
 
 static void survey_replicas(const struct node *node, struct erase_poll *poll)
@@ -504,6 +516,9 @@ static void serve(struct node *node, const struct verb_call *call, struct erase_
 		return;
 	} else if (!has_rights(node, call->who, poll, why, sizeof(why))) {
 		verb_reply(node, call, STATUS_ACCESS_DENIED, why);
+		return;
+	} else if (!knows_holds(map, poll, why, sizeof(why))) {
+		verb_reply(node, call, STATUS_RESIDENCY_REFUSED, why);
 		return;
 	} else {
 		narrow_for_gateway(node, call->who, poll);

@@ -13,6 +13,8 @@
 #include "server/node/erasure/confirm/poll.h"
 #include "server/node/core.h"
 #include "server/node/meta_change.h"
+#include "server/node/subject/request.h"
+#include "server/replica/hold/holds.h"
 
 static_assert((int)EXCLUSION_RECORD_POLICIES_MAX >= (int)ERASE_POLICIES_MAX, "a record lists a request's policies");
 
@@ -145,18 +147,6 @@ static bool may_write_all(const struct erase_poll *poll, const struct map_bindin
 	return true;
 }
 
-/* A copy of a record, under an ID that can be looked up. */
-static void pack_known_record(struct hash128 id, const struct exclusion_record *record, struct packer *rows)
-{
-	uint8_t body[RECORD_BODY_MAX];
-	struct packer packer;
-
-	pack_init(&packer, body, sizeof(body));
-	exclusion_record_encode(record, &packer);
-	assert(!packer.overflow);
-	record_row_encode(&(struct record_row){ .id = id, .body = pack_result(&packer) }, rows);
-}
-
 /* A RECORDS_ADD step, or NULL without memory. The request is salted, so each erasure gets records of its own, and all
  * nodes give them the same IDs. */
 static struct buffer *records_of(
@@ -182,11 +172,36 @@ static struct buffer *records_of(
 	/* A subject that only backups have leaves no record of a job, so the state of its erasure rests on this one. */
 	if (poll->request.kind == ERASE_SUBJECT && count > 0 && record.item.version == 0 &&
 		(poll->admin || may_write_all(poll, binding)))
-		pack_known_record(record_id_of_subject(poll->query.subject, 0), &record, &packer);
+		erasure_record_pack_as(record_id_of_subject(poll->query.subject, 0), &record, &packer);
 	else if (erase_is_of_keys(poll->request.kind) && count > 0 && poll->query.deleted)
-		pack_known_record(record_id_of_deleted(poll->request.name_hash), &record, &packer);
+		erasure_record_pack_as(record_id_of_deleted(poll->request.name_hash), &record, &packer);
 	step->size = packer.size;
 	return step;
+}
+
+/* LH4: placing a hold rewrites the marker, so the record expects the marker that was seen without a hold. A subject's
+ * hash does not lead to its hold row, so in a shard with holds a subject that is still there gets no record. The search
+ * reports it, and the client sends the erasure to this home, which runs or defers it. */
+static void submit_unless_held(
+	struct node *node, const struct erase_poll *poll, struct hosted *hosted, struct bytes step)
+{
+	const struct cluster_map *map = node_map_in_force(node);
+	const struct subject subject = { erase_query_binding(map, &poll->query), poll->query.subject };
+	uint8_t memory[SUBJECT_ROW_KEY_MAX];
+	struct marker_row row;
+
+	if (subject.binding == NULL || !map_feature(map, FEATURE_HOLDS)) {
+		erasure_records_submit(node, hosted, step);
+		return;
+	}
+	const struct bytes key = subject_row_key(&subject, SUBJECT_ROW_MARKER, memory);
+
+	if (!driver_rows_whole(hosted->driver) || marker_in_effect(hosted, key, true, &row) != STATUS_OK)
+		return;
+	const bool is_here = row.marker.state == SUBJECT_OPEN || row.marker.state == SUBJECT_FROZEN;
+
+	if (poll->request.kind != ERASE_SUBJECT || !is_here || driver_holds(hosted->driver)->shape_count == 0)
+		erasure_records_submit_if(node, hosted, &(struct record_condition){ key, row.version }, step);
 }
 
 static bool await_records(
@@ -197,7 +212,7 @@ static bool await_records(
 	poll->unrecorded = hosted->group;
 	poll->answer.awaits_targets |= driver_leads(hosted->driver);
 	if (step != NULL && submits)
-		erasure_records_submit(node, hosted, buffer_bytes(step));
+		submit_unless_held(node, poll, hosted, buffer_bytes(step));
 	return false;
 }
 
