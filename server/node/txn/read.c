@@ -1,7 +1,8 @@
 /* Reads that wait for intents, and reads of several keys of one shard.
  *
  * A read ignores the intents that were prepared after it could first be served. Those transactions had not been
- * acknowledged when it began, so it may precede them, and a stream of them cannot starve it. */
+ * acknowledged when it began, so it may precede them, and a stream of them cannot starve it. Additions that share a
+ * key are the exception (T17). */
 #include <stdlib.h>
 
 #include "policy/map/subject.h"

@@ -40,7 +40,7 @@ struct txn_age driver_txn_age(const struct driver *driver, bool writing, struct 
 uint64_t driver_settled_version(const struct driver *driver);
 
 /* Whether a piece that was prepared at or below `version` writes the key, or any key with the prefix. A piece
- * whose addition a later one has overtaken counts whatever its version. */
+ * that was prepared when another addition to its counter was written counts whatever its version. */
 bool driver_key_has_intent(const struct driver *driver, struct bytes key, uint64_t version);
 bool driver_prefix_has_intent(const struct driver *driver, struct bytes prefix, uint64_t version);
 /* Whether a piece locks a key that `matches` accepts. */
@@ -53,7 +53,7 @@ uint64_t driver_absent_since(struct driver *driver, struct bytes key);
 
 /* Whether a new transaction involves every shard of one that is stuck here, so that it would only lock more keys. */
 bool driver_txn_would_stall(const struct driver *driver, const struct txn_step *prepare, uint64_t now_ns);
-/* Whether a PREPARE should be refused for now, because reads of a counter that it adds to have long had to wait. */
+/* Whether a PREPARE should be refused for now, because reads of a counter that it adds to have long been blocked. */
 bool driver_pauses_additions(const struct driver *driver, const struct command *command, uint64_t now_ns);
 bool driver_holds_piece(const struct driver *driver, const struct txn_step *step);
 /* Turns a COMMAND_TXN with a client's COMMIT or ABORT into the one to propose, which borrows from the piece. */

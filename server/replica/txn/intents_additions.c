@@ -135,24 +135,18 @@ static uint64_t overtaken_since_ns(const struct driver *driver, struct bytes key
 static void note_overtaken_on(struct driver *driver, struct bytes key, uint64_t version)
 {
 	const uint64_t since_ns = overtaken_since_ns(driver, key, driver_now_ns(driver));
-	uint64_t last_prepared = 0;
 
-	SHARERS_EACH(written, driver, key)
-	{
-		if (commits_at(written->piece, version) && written->piece->version > last_prepared)
-			last_prepared = written->piece->version;
-	}
 	SHARERS_EACH(other, driver, key)
 	{
-		if (other->piece->version < last_prepared && !commits_at(other->piece, version)) {
+		if (!commits_at(other->piece, version)) {
 			other->piece->overtaken = true;
 			other->piece->overtaken_ns = since_ns;
 		}
 	}
 }
 
-/* T17: with skewed clocks, a transaction can get a lower version than one that had ended before it began. That one was
- * then prepared here first, so reads wait for every addition that a later prepared one has overtaken. */
+/* T17: neither versions nor the order of PREPAREs show which transaction reached its commit point first. So reads wait
+ * for every addition that was prepared when another was written. One that is prepared later also commits later. */
 void additions_note_overtaken(struct driver *driver, const struct txn_piece *piece)
 {
 	for (const struct txn_lock *own = piece->locks; own < piece->locks + piece->lock_count; own++)
@@ -160,6 +154,7 @@ void additions_note_overtaken(struct driver *driver, const struct txn_piece *pie
 			note_overtaken_on(driver, own->key, piece->record->standing.version);
 }
 
+/* A read may be waiting at any replica, so this does not depend on the reads at this one. */
 bool driver_pauses_additions(const struct driver *driver, const struct command *command, uint64_t now_ns)
 {
 	struct unpacker parts;

@@ -58,8 +58,8 @@ struct txn_piece {
 	bool writes;
 	bool commutes; /* One of its locks does. */
 	bool queued;   /* Local, while deferred COMMITs are being proposed: its own is among them. */
-	/* Local: an addition that was prepared after this piece has been written. Since `overtaken_ns`, its counter has
-	 * always had such a piece. */
+	/* Local: another addition to its counter may have been written while this piece was prepared. Since
+	 * `overtaken_ns`, that counter has always had such a piece. */
 	bool overtaken;
 	uint64_t overtaken_ns;
 	uint32_t lock_count;

@@ -267,9 +267,9 @@ enum status txn_piece_add(struct driver *driver, struct engine_batch *batch, str
 	piece->ranges = (struct txn_range *)(piece->locks + lock_count);
 	lock_keys(driver, piece);
 	/* A piece that is loaded may have been deferred, and overtaken. */
-	piece->overtaken = piece->commutes && record->standing.outcome == TXN_COMMITTED;
+	piece->overtaken = piece->commutes && batch == NULL;
 	piece->overtaken_ns = driver_now_ns(driver);
-	replica_intents(driver)->has_deferred |= piece->overtaken;
+	replica_intents(driver)->has_deferred |= piece->commutes && record->standing.outcome == TXN_COMMITTED;
 	hash_table_add(&table->pieces, &piece->by_number, piece_hash(driver, &step));
 	list_push_back(&record->pieces, &piece->link);
 	table->bytes += body->size;

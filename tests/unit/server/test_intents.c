@@ -1096,6 +1096,27 @@ static void test_reads_wait_for_an_overtaken_addition(void **state)
 	assert_false(driver_key_has_intent(driver_at(leader()), bytes_text("n"), UINT64_MAX));
 }
 
+/* The second may have been acknowledged before the first reached its commit point in another shard. */
+static void test_a_read_waits_for_a_later_addition_once_an_earlier_one_is_written(void **state)
+{
+	(void)state;
+	const struct txn_step first = attempt(1), second = attempt(2);
+	const uint64_t bound = add(first, 1), later = add(second, 2), restarted = follower();
+
+	resolve(first, bound);
+	assert_counter("1", bound);
+	assert_true(driver_key_has_intent(driver_at(leader()), bytes_text("n"), bound));
+	assert_true(driver_prefix_has_intent(driver_at(leader()), bytes_text("n"), bound));
+	assert_int_equal(driver_flush(driver_at(restarted), 0, cluster.time), STATUS_OK);
+	node_stop(&cluster.nodes[restarted], true);
+	node_start(&cluster.nodes[restarted]);
+	assert_converged(&cluster, SLOT_SHARD);
+	assert_true(driver_key_has_intent(driver_at(restarted), bytes_text("n"), bound));
+	resolve(second, later);
+	add(attempt(3), 4); /* Its commit point follows those of all written additions. */
+	assert_false(driver_key_has_intent(driver_at(leader()), bytes_text("n"), bound));
+}
+
 static void test_an_overflow_is_refused_before_the_commit_point(void **state)
 {
 	(void)state;
@@ -1221,6 +1242,7 @@ int main(void)
 		TEST(test_additions_with_equal_versions_are_written_together),
 		TEST(test_only_one_addition_creates_a_preserved_counter),
 		TEST(test_reads_wait_for_an_overtaken_addition),
+		TEST(test_a_read_waits_for_a_later_addition_once_an_earlier_one_is_written),
 		TEST(test_an_overflow_is_refused_before_the_commit_point),
 		TEST(test_a_range_sees_earlier_entries_of_its_batch),
 		TEST(test_a_prepared_range_admits_no_phantom),
