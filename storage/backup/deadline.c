@@ -174,7 +174,7 @@ static const char *ancestor_obstacle(const struct backup_listing *listing, const
 {
 	if (ancestor == NULL)
 		return "is of an unrelated cluster";
-	if (ancestor->version != 0 && ancestor->inventoried == 0)
+	if (ancestor->inventoried == 0) /* Also an indirect one: nothing lists the policies that it had. */
 		return "is of an earlier cluster that may be only partly restored";
 	for (size_t i = 0; i < listing->count; i++)
 		if (memcmp(listing->manifests[i].cluster, ancestor->cluster, BACKUP_CLUSTER_SIZE) == 0 &&

@@ -1043,6 +1043,30 @@ static void test_a_deadline_prunes_ancestors_but_no_stranger(void **state)
 	assert_int_equal(verify(), 0);
 }
 
+/* The cluster in between may have left out a policy, or this one may have created another of the same name. */
+static void test_a_deadline_keeps_the_backups_of_an_ancestor_without_inventory(void **state)
+{
+	static const char *const names[] = { "us", "eu" };
+
+	(void)state;
+	stream.cluster[0] = 0xbb;
+	back_up(10, 0);
+	stream.cluster[0] = 0xaa;
+	exclude_as(0xaa, 20);
+	back_up(80, 0);
+	eu.base = eu.verified = 80;
+	parent.version = parent.inventoried = 0;
+	for (size_t i = 0; i < 2; i++) {
+		strcpy(eu.name, names[i]);
+		prune_by_deadline(200, NULL);
+		assert_int_equal(pruned.objects, 0);
+		assert_problem("bb000000-10 is of an earlier cluster that may be only partly restored");
+	}
+	parent.inventoried = 1;
+	prune_by_deadline(200, NULL);
+	assert_string_equal(holders_at(20), "");
+}
+
 static void test_a_deadline_names_what_the_bucket_keeps(void **state)
 {
 	(void)state;
@@ -1342,6 +1366,8 @@ int main(void)
 			test_a_deadline_keeps_the_only_backup_of_a_policy, set_up_deadline, tear_down),
 		cmocka_unit_test_setup_teardown(
 			test_a_deadline_prunes_ancestors_but_no_stranger, set_up_deadline, tear_down),
+		cmocka_unit_test_setup_teardown(
+			test_a_deadline_keeps_the_backups_of_an_ancestor_without_inventory, set_up_deadline, tear_down),
 		cmocka_unit_test_setup_teardown(
 			test_a_deadline_names_what_the_bucket_keeps, set_up_deadline, tear_down),
 		TEST(test_a_failure_at_any_call_leaves_sound_backups),
