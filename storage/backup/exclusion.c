@@ -49,8 +49,12 @@ bool exclusion_name_parse(const char *name, struct exclusion_object *object)
 
 static struct exclusion_object object_of(const struct exclusion_batch *batch, const struct backup_salt *salt)
 {
-	return (struct exclusion_object){ batch->items[batch->count - 1].version,
+	struct exclusion_object object = { batch->items[batch->count - 1].version,
 		hash64(bytes_of(salt->bytes, sizeof(salt->bytes))) };
+
+	if (exclusion_object_is_merged(object))
+		object.nonce ^= UINT64_C(1) << MARK_SHIFT;
+	return object;
 }
 
 struct exclusion_object exclusion_object_merged(const struct exclusion_batch *batch, const struct backup_salt *salt)

@@ -61,8 +61,8 @@ struct exclusion_object {
 int exclusion_object_compare(const void *a, const void *b);
 struct backup_name exclusion_object_name(struct exclusion_object object, unsigned copy);
 
-/* The nonce of a merged batch (exclusion_merge.h) tells how many items it has. One in a million other batches looks
- * merged too, and is then only not merged. */
+/* The nonce of a merged batch (exclusion_merge.h) tells how many items it has. One in a million batches from before
+ * level 5 looks merged too, and is then only not merged. */
 struct exclusion_object exclusion_object_merged(const struct exclusion_batch *batch, const struct backup_salt *salt);
 uint32_t exclusion_object_merged_count(struct exclusion_object object); /* 0 if it is not merged. */
 static inline bool exclusion_object_is_merged(struct exclusion_object object)

@@ -100,6 +100,14 @@ static bool fits(const struct output *output, const struct exclusion_batch *batc
 		       SPAN_MAX;
 }
 
+/* A full lineage drops its oldest entry for each new one, so the later lineage is added to the earlier. */
+static struct lineage unite_lineages(struct lineage earlier, const struct lineage *later)
+{
+	for (uint32_t i = 0; i < later->count; i++)
+		lineage_add(&earlier, &later->at[i]);
+	return earlier;
+}
+
 static enum status absorb(struct merger *merger, struct output *output, struct exclusion_object object,
 	const struct exclusion_batch *batch)
 {
@@ -107,8 +115,8 @@ static enum status absorb(struct merger *merger, struct output *output, struct e
 	struct exclusion_batch *merged = &output->batch;
 
 	assert(merged->count + batch->count <= EXCLUSION_BATCH_MAX);
-	if (batch->lineage.count > merged->lineage.count) /* A lineage only grows. */
-		merged->lineage = batch->lineage;
+	merged->lineage = object.version < output->newest ? unite_lineages(batch->lineage, &merged->lineage)
+							  : unite_lineages(merged->lineage, &batch->lineage);
 	if (merged->cluster_name[0] == '\0')
 		memcpy(merged->cluster_name, batch->cluster_name, sizeof(merged->cluster_name));
 	memcpy(merged->items + merged->count, batch->items, batch->count * sizeof(*batch->items));

@@ -17,9 +17,9 @@ struct reader {
 	exclusion_visit_fn *visit;
 	void *arg;
 	struct backup_error *error;
-	struct exclusion_index gone; /* No copy of these was found, and no successor has been read. */
-	unsigned searches;	     /* Since the last addition to `gone`. */
-	bool lacks_sources;	     /* In the last search, a merged batch did not tell what it replaces. */
+	struct exclusion_index gone;	 /* No copy of these was found, and no successor has been read. */
+	unsigned searches;		 /* Since the last addition to `gone`. */
+	struct exclusion_index followed; /* Merged batches that were read as possible successors. */
 };
 
 static void describe(const void *objects, size_t position, struct backup_wanted *wanted)
@@ -68,7 +68,7 @@ static enum status read_all(struct reader *reader, const struct exclusion_object
 	return status;
 }
 
-/* Adds the merged batch to `successors` if it replaces any that is gone. */
+/* Adds the merged batch to `successors` if it replaces any that is gone, or may do so because it lacks its sources. */
 static enum status consider(struct reader *reader, struct exclusion_object merged, struct exclusion_index *successors)
 {
 	struct exclusion_index sources = { 0 };
@@ -78,11 +78,12 @@ static enum status consider(struct reader *reader, struct exclusion_object merge
 
 	exclusion_index_subtract(&reader->gone, &sources);
 	free(sources.objects);
-	if (status == STATUS_NOT_FOUND || status == STATUS_CORRUPT)
-		reader->lacks_sources = true;
-	else if (status != STATUS_OK)
+	if (status != STATUS_OK && status != STATUS_NOT_FOUND && status != STATUS_CORRUPT)
 		return status;
-	if (reader->gone.count < gone_count && !ARRAY_APPEND(successors->objects, successors->count, merged))
+	const bool follows =
+		status == STATUS_OK ? reader->gone.count < gone_count : !exclusion_index_has(&reader->followed, merged);
+
+	if (follows && !ARRAY_APPEND(successors->objects, successors->count, merged))
 		return backup_no_memory(reader->error);
 	return STATUS_OK;
 }
@@ -93,11 +94,12 @@ static enum status read_successors(struct reader *reader)
 	enum status status = exclusion_objects_list(reader->store, &listed.objects, &listed.count, reader->error);
 
 	reader->searches++;
-	reader->lacks_sources = false;
 	ARRAY_SORT(reader->gone.objects, reader->gone.count, exclusion_object_compare);
 	for (size_t i = 0; status == STATUS_OK && reader->gone.count > 0 && i < listed.count; i++)
 		if (exclusion_object_may_replace(listed.objects[i], reader->gone.objects[0].version))
 			status = consider(reader, listed.objects[i], &successors);
+	if (status == STATUS_OK && !exclusion_index_add(&reader->followed, &successors))
+		status = backup_no_memory(reader->error);
 	if (status == STATUS_OK)
 		status = read_all(reader, successors.objects, successors.count);
 	free(listed.objects);
@@ -107,7 +109,7 @@ static enum status read_successors(struct reader *reader)
 
 static enum status report_gone(const struct reader *reader, struct exclusion_object object)
 {
-	const enum status status = backup_fail(reader->error, reader->lacks_sources ? STATUS_CORRUPT : STATUS_NOT_FOUND,
+	const enum status status = backup_fail(reader->error, STATUS_NOT_FOUND,
 		"cannot tell what was erased after the backup: %s is missing, and so is its copy",
 		exclusion_object_name(object, 0).text);
 
@@ -128,5 +130,6 @@ enum status exclusion_batches_read(struct backup_store *store, const struct back
 	for (size_t i = 0; status == STATUS_OK && i < reader.gone.count; i++)
 		status = report_gone(&reader, reader.gone.objects[i]);
 	free(reader.gone.objects);
+	free(reader.followed.objects);
 	return status;
 }

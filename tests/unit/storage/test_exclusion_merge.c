@@ -27,7 +27,8 @@ static struct {
 	unsigned interrupt_in; /* That many requests from now, `interruption` runs first; 0: never. */
 	enum status (*interruption)(void);
 	enum status removal;
-	unsigned seen[ERASURES_MAX], unread;
+	unsigned seen[ERASURES_MAX], unread, damaged;
+	struct lineage lineage, seen_lineage; /* Of new batches, and of the last one that was read. */
 } f;
 
 static enum status on_request(void *arg, enum backup_call call, const char *name)
@@ -89,7 +90,8 @@ static void erase_as(uint8_t cluster, unsigned count)
 			.items = &item,
 			.count = 1,
 			.names_cluster = true,
-			.cluster = { cluster } };
+			.cluster = { cluster },
+			.lineage = f.lineage };
 		const struct backup_salt salts[] = { new_salt(), new_salt() };
 
 		assert_int_equal(exclusion_batch_put(f.store, &catalog, salts, &batch, &f.error), STATUS_OK);
@@ -121,6 +123,9 @@ static enum status note_batch(
 {
 	(void)arg, (void)object;
 	f.unread += status != STATUS_OK;
+	f.damaged += status == STATUS_CORRUPT;
+	if (status == STATUS_OK)
+		f.seen_lineage = batch->lineage;
 	for (uint32_t i = 0; status == STATUS_OK && i < batch->count; i++) {
 		const struct exclusion *item = &batch->items[i];
 
@@ -385,6 +390,66 @@ static void test_clusters_and_weeks_stay_apart(void **state)
 	assert_int_equal(f.memory.count, 2 * (EXCLUSION_COPIES + 1) + EXCLUSION_COPIES);
 }
 
+static void read_batch(struct exclusion_object object)
+{
+	assert_int_equal(exclusion_batches_read(f.store, &catalog, &object, 1, note_batch, NULL, &f.error), STATUS_OK);
+}
+
+/* A restore goes on without a pruned batch, but not without a damaged one. */
+static void test_a_batch_without_sources_is_read_in_place_of_one_that_is_gone(void **state)
+{
+	struct exclusion_object gone, merged;
+
+	(void)state;
+	erase(EXCLUSION_MERGE_MIN);
+	find_batch(0, &gone);
+	merge();
+	find_batch(0, &merged);
+	assert_int_equal(backup_store_remove(f.store, exclusion_sources_name(merged).text, &f.error), STATUS_OK);
+	read_batch(gone);
+	assert_int_equal(f.damaged, 0);
+	assert_int_equal(f.unread, 1);
+	assert_int_equal(f.seen[0], 1);
+}
+
+static void test_an_ordinary_batch_never_looks_merged(void **state)
+{
+	struct exclusion_object object = { 0 };
+	struct backup_salt salt;
+
+	(void)state;
+	while (!exclusion_object_is_merged(object)) {
+		salt = new_salt();
+		object.nonce = hash64(bytes_of(salt.bytes, sizeof(salt.bytes)));
+	}
+	f.salts--;
+	erase(1);
+	assert_int_equal(find_batch(0, &object), 1);
+	assert_false(exclusion_object_is_merged(object));
+}
+
+static void test_a_merged_batch_has_the_latest_lineage(void **state)
+{
+	(void)state;
+	for (unsigned i = 1; i <= LINEAGE_MAX; i++)
+		lineage_add(&f.lineage, &(struct ancestor){ .cluster = { 2, (uint8_t)i }, .version = 1 });
+	erase(EXCLUSION_MERGE_MIN);
+	merge();
+	erase(1);
+	lineage_add(&f.lineage, &(struct ancestor){ .cluster = { 2, 5 }, .version = 9 });
+	lineage_add(&f.lineage, &(struct ancestor){ .cluster = { 3 }, .version = 1 }); /* The first makes room. */
+	erase(EXCLUSION_MERGE_MIN);
+	merge();
+	assert_int_equal(batch_count(), 1);
+	assert_true(restores());
+	for (const struct ancestor *at = f.lineage.at; at < f.lineage.at + LINEAGE_MAX; at++) {
+		const struct ancestor *kept = lineage_find(&f.seen_lineage, at->cluster);
+
+		assert_non_null(kept);
+		assert_int_equal(kept->version, at->version);
+	}
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
@@ -398,6 +463,9 @@ int main(void)
 		TEST(test_a_merge_does_not_hide_a_damaged_or_lost_batch),
 		TEST(test_a_target_that_refuses_deletions_gets_one_merged_batch),
 		TEST(test_clusters_and_weeks_stay_apart),
+		TEST(test_a_batch_without_sources_is_read_in_place_of_one_that_is_gone),
+		TEST(test_an_ordinary_batch_never_looks_merged),
+		TEST(test_a_merged_batch_has_the_latest_lineage),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
