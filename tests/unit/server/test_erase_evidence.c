@@ -442,6 +442,35 @@ static void a_job_of_its_subject_delays_the_erasure_of_a_key(void **state)
 	expect_refusal(ERASE_KEY, "cust/left/k", "cust/", "still moving");
 }
 
+/* BR1. Only a client that may write every home leaves that record. */
+static void a_poll_during_a_job_does_not_record_its_end(void **state)
+{
+	struct policy *far = (struct policy *)map_policy_by_name(map(), "far");
+	const struct policy restricted = *far;
+	const struct driver *driver = replica_of("near")->driver;
+	uint8_t key[SUBJECT_ROW_KEY_MAX];
+	struct record_found found;
+	struct subject subject;
+
+	(void)state;
+	assert_int_equal(subject_of_key(map(), bytes_text("cust/busy"), &subject), SUBJECT_KEY_USER);
+	const struct hash128 id = record_id_of_subject(subject.hash, 0);
+	const struct bytes job = subject_row_key(&subject, SUBJECT_ROW_JOB, key);
+
+	far->write_from = map_policy_by_name(map(), "near")->write_from;
+	apply_part("near", TXN_PUT, job, (struct command){ 0 });
+	expect_refusal(ERASE_SUBJECT, "cust/busy", "cust/", "still moving");
+	const enum status during_job = driver_record_find(driver, id, &found);
+
+	apply_part("near", TXN_DELETE, job, (struct command){ 0 });
+	begin_poll(ERASE_SUBJECT, "cust/busy", "cust/");
+	settle();
+	*far = restricted;
+	assert_int_equal(during_job, STATUS_NOT_FOUND);
+	assert_string_equal(asked.reason, "");
+	assert_int_equal(driver_record_find(driver, id, &found), STATUS_OK);
+}
+
 /* The other participant does not exist, so nothing can decide the transaction. */
 static void a_prepared_write_counts(void **state)
 {
@@ -1130,6 +1159,7 @@ int main(void)
 		cmocka_unit_test_setup(a_chunk_counts_as_its_key, with_cluster),
 		cmocka_unit_test_setup(a_leftover_in_another_policy_is_found, with_cluster),
 		cmocka_unit_test_setup(a_job_of_its_subject_delays_the_erasure_of_a_key, with_cluster),
+		cmocka_unit_test_setup(a_poll_during_a_job_does_not_record_its_end, with_cluster),
 		cmocka_unit_test_setup(a_subject_without_an_entry_is_erased_where_it_is_found, with_cluster),
 		cmocka_unit_test_setup(an_index_row_of_an_alias_counts, with_cluster),
 		cmocka_unit_test_setup(a_request_must_cover_the_whole_directory, with_cluster),

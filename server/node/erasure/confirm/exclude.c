@@ -147,10 +147,22 @@ static bool may_write_all(const struct erase_poll *poll, const struct map_bindin
 	return true;
 }
 
+static bool may_have_job(const struct hosted *hosted, struct subject subject)
+{
+	uint8_t key[SUBJECT_ROW_KEY_MAX];
+	struct buffer *row = NULL;
+	const bool absent = driver_rows_whole(hosted->driver) &&
+			    engine_get(driver_engine(hosted->driver), ENGINE_SPACE_KEYS,
+				    subject_row_key(&subject, SUBJECT_ROW_JOB, key), &row) == STATUS_NOT_FOUND;
+
+	buffer_unref(row);
+	return !absent;
+}
+
 /* A RECORDS_ADD step, or NULL without memory. The request is salted, so each erasure gets records of its own, and all
  * nodes give them the same IDs. */
-static struct buffer *records_of(
-	const struct node *node, const struct erase_poll *poll, const struct exclusion *items, unsigned count)
+static struct buffer *records_of(const struct node *node, const struct erase_poll *poll, const struct hosted *hosted,
+	const struct exclusion *items, unsigned count)
 {
 	const struct map_binding *binding = erase_query_binding(node_map_in_force(node), &poll->query);
 	struct buffer *step = buffer_new(1 + (count + 1) * RECORD_ROW_SIZE_MAX);
@@ -169,9 +181,11 @@ static struct buffer *records_of(
 		record.item = items[i];
 		erasure_record_pack(&record, poll->encoded, &packer);
 	}
-	/* A subject that only backups have leaves no record of a job, so the state of its erasure rests on this one. */
+	/* A subject that only backups have leaves no record of a job, so the state of its erasure rests on this one.
+	 * BR1: it also shows that a job had ended, so it is left out while one runs. */
 	if (poll->request.kind == ERASE_SUBJECT && count > 0 && record.item.version == 0 &&
-		(poll->admin || may_write_all(poll, binding)))
+		(poll->admin || may_write_all(poll, binding)) &&
+		!may_have_job(hosted, (struct subject){ binding, poll->query.subject }))
 		erasure_record_pack_as(record_id_of_subject(poll->query.subject, 0), &record, &packer);
 	else if (erase_is_of_keys(poll->request.kind) && count > 0 && poll->query.deleted)
 		erasure_record_pack_as(record_id_of_deleted(poll->request.name_hash), &record, &packer);
@@ -238,15 +252,17 @@ void erase_exclude_record(struct node *node, struct erase_poll *poll, bool first
 	if (!keeps_records(node) || poll->version == 0 || !has_own_exclusion(node, poll))
 		return;
 	const unsigned count = own_exclusions(node, poll, 0, items);
-	struct buffer *step = records_of(node, poll, items, count);
 
 	for (size_t i = 0; count > 0 && i < node_hosted_slots(node); i++) {
 		struct hosted *hosted = node_hosted_at(node, i);
 
-		if (takes_record(node, poll, hosted))
-			(void)await_records(node, poll, hosted, step, !first || driver_leads(hosted->driver));
+		if (!takes_record(node, poll, hosted))
+			continue;
+		struct buffer *step = records_of(node, poll, hosted, items, count);
+
+		(void)await_records(node, poll, hosted, step, !first || driver_leads(hosted->driver));
+		buffer_unref(step);
 	}
-	buffer_unref(step);
 }
 
 bool erase_exclude_has_found(const struct node *node, const struct erase_poll *poll)
@@ -331,7 +347,7 @@ bool erase_exclude(struct node *node, const struct erase_poll *poll)
 static bool record_voucher(
 	struct node *node, struct erase_poll *poll, struct hosted *hosted, const struct exclusion *item)
 {
-	struct buffer *step = records_of(node, poll, item, 1);
+	struct buffer *step = records_of(node, poll, hosted, item, 1);
 	const bool held = await_records(node, poll, hosted, step, true);
 
 	buffer_unref(step);
@@ -464,7 +480,7 @@ static bool may_shorten_lists(const struct node *node, const struct erase_poll *
 }
 
 /* BR1: `left_us` of exclusion_request_report(). A job's record is dated when the job begins, and that of the subject's
- * first poll shows when it had ended. A key leaves no record when it is deleted. */
+ * first poll after it shows when it had ended. A key leaves no record when it is deleted. */
 static uint64_t subject_left_us(const struct node *node, const struct erase_poll *poll)
 {
 	const struct cluster_map *map = node_map_in_force(node);
