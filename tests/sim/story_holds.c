@@ -484,6 +484,7 @@ static void restore_prefixes(struct world *world)
 	for (unsigned i = 0; i < 2 && !failed(); i++) {
 		restore(world, &plans[i]);
 		expect(insist(put_of(2 + i, 3)), STATUS_HELD, "a write to a key that was restored by its prefix");
+		release(2 + i, holds[i]);
 	}
 	expect(insist(put_of(4, 3)), STATUS_OK, "a write to a subject that no prefix has selected");
 }

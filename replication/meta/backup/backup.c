@@ -500,7 +500,7 @@ static uint64_t rules_digest(const struct cluster_map *map)
 		for (unsigned j = 0; j < binding->among_count; j++)
 			digest = mix(digest, binding->among[j]);
 	}
-	return digest;
+	return digest + map->restores->has_holds;
 }
 
 /* A restore looks for later rules only above a backup's cut, which can be ahead of this clock. */
@@ -564,9 +564,12 @@ void meta_backup_renew_rules(struct cluster_map *map, uint64_t now_us)
 	}
 }
 
+/* The archived rules also say whether the cluster has holds, so that a successor learns that from any target (LH7). */
 static void follow_rules(struct cluster_map *map, const struct change *change)
 {
-	if (map->backup.target_count > 0 && !change_has_trait(change->kind, CHANGE_KEEPS_RULES) &&
+	const bool may_note_holds = change->kind == CHANGE_RESTORE_STEP && map->restores->has_holds;
+
+	if (map->backup.target_count > 0 && (may_note_holds || !change_has_trait(change->kind, CHANGE_KEEPS_RULES)) &&
 		rules_digest(map) != map->backup.rules_digest)
 		meta_backup_renew_rules(map, change->now_us);
 }

@@ -7,7 +7,6 @@
 #include "policy/map/inventory.h"
 #include "policy/restore/change.h"
 #include "policy/restore/unfilled.h"
-#include "replication/meta/backup/backup.h"
 #include "replication/meta/restore/drill.h"
 #include "replication/meta/restore/held.h"
 #include "replication/meta/restore/rules_check.h"
@@ -560,16 +559,13 @@ static bool release_prune(struct step *step)
 	return true;
 }
 
-/* The rules are archived again, so that a successor learns of it from any target. */
 static bool note_holds(struct step *step)
 {
 	if (!map_feature(step->map, FEATURE_HOLDS))
 		return refuse_malformed(step->result);
 	step->changed = !step->table->has_holds;
-	if (step->changed && !step->change->dry_run) {
+	if (!step->change->dry_run)
 		step->table->has_holds = true;
-		meta_backup_renew_rules(step->map, step->change->now_us);
-	}
 	return true;
 }
 

@@ -2,8 +2,9 @@
 #include "server/node/subject/hold_rows.h"
 
 #include "policy/map/restore_table.h"
-#include "server/node/backup/restore_step.h"
+#include "policy/restore/change.h"
 #include "server/node/core.h"
+#include "server/node/meta_change.h"
 #include "server/replica/hold/holds.h"
 
 enum status hold_rows_read(
@@ -45,8 +46,15 @@ void hold_rows_pack(const struct stored_holds *holds, bool changed, struct packe
 
 bool hold_rows_announce(struct node *node)
 {
+	uint8_t memory[RESTORE_CHANGE_SIZE];
+	struct packer packer;
+	struct change change;
+
 	if (node_map_in_force(node)->restores->has_holds)
 		return true;
-	restore_send_step(node, &(struct restore_change){ .action = RESTORE_NOTE_HOLDS, .node = node_self(node) });
+	pack_init(&packer, memory, sizeof(memory));
+	restore_change_wrap(
+		&(struct restore_change){ .action = RESTORE_NOTE_HOLDS, .node = node_self(node) }, &packer, &change);
+	meta_send_change(node, &change);
 	return false;
 }
