@@ -85,7 +85,7 @@ static void count_requests(struct sources *sources)
 	}
 	/* With a start, the search also reports records that have passed their `keep`. */
 	struct access_query query = { .session = &sources->auditing->session,
-		.filter = { .only = CLASS_WRITES, .since_us = from_us != 0 ? from_us : 1 },
+		.filter = { .since_us = from_us != 0 ? from_us : 1 },
 		.consume = count_request,
 		.consume_arg = sources->requests };
 
