@@ -175,6 +175,21 @@ static bool nothing_to_finalize(const struct upgrade *upgrade)
 	return upgrade->next == upgrade->map->feature_level && upgrade->silent < json_array_size(upgrade->nodes);
 }
 
+/* A node that has just restarted serves an older map, whose record of another node may be from before a rollback. */
+static bool meta_would_refuse(struct session *session, const struct upgrade *upgrade)
+{
+	static struct change change;
+
+	if (nothing_to_finalize(upgrade))
+		return false;
+	change = (struct change){ .kind = CHANGE_FEATURE_LEVEL, .feature_level = upgrade->next, .dry_run = true };
+	dom_call *call = client_change(session->client, &change, session->invocation->timeout_ms);
+	const bool refuses = call != NULL && dom_call_wait(call) == DOM_CONFLICT;
+
+	dom_call_free(call);
+	return refuses;
+}
+
 /* Meta decides by its own record of the nodes' levels, so wait for that. Each round asks the nodes again. */
 static int await_record(struct session *session, struct upgrade *upgrade)
 {
@@ -182,7 +197,7 @@ static int await_record(struct session *session, struct upgrade *upgrade)
 	struct wait wait = wait_begin(invocation, wait_timeout_ms(invocation, RECORD_TIMEOUT_MS), RECORD_POLL_MS);
 	int code = EXIT_OK;
 
-	while (upgrade->unrecorded != NULL && obstacle(upgrade) == NULL &&
+	while (obstacle(upgrade) == NULL && (upgrade->unrecorded != NULL || meta_would_refuse(session, upgrade)) &&
 		wait_for(&wait, "meta to record the nodes' new version")) {
 		if ((code = session_refresh(session)) != EXIT_OK)
 			break;
