@@ -54,7 +54,7 @@ def measure(bucket: S3Mock, prepare: Callable[[], object], *command: str) -> Cos
         requests, used_ms = bucket.counts.total(), cpu_ms()
         cluster.domctl(*command)
         costs.append(Cost(bucket.counts.total() - requests, cpu_ms() - used_ms))
-    return Cost(*map(statistics.median, zip(*costs)))
+    return Cost(statistics.median(cost.requests for cost in costs), statistics.median(cost.cpu_ms for cost in costs))
 
 
 def measure_all(bucket: S3Mock, scratch: Path) -> dict[str, Cost]:
