@@ -517,10 +517,11 @@ static void serve(struct node *node, const struct verb_call *call, struct erase_
 	} else if (!has_rights(node, call->who, poll, why, sizeof(why))) {
 		verb_reply(node, call, STATUS_ACCESS_DENIED, why);
 		return;
-	} else if (!knows_holds(map, poll, why, sizeof(why))) {
-		verb_reply(node, call, STATUS_RESIDENCY_REFUSED, why);
-		return;
 	} else {
+		if (!knows_holds(map, poll, why, sizeof(why))) {
+			verb_reply(node, call, STATUS_RESIDENCY_REFUSED, why);
+			return;
+		}
 		narrow_for_gateway(node, call->who, poll);
 		if (!erase_exclude_may_hold(node, poll)) {
 			verb_reply(node, call, STATUS_ACCESS_DENIED,
