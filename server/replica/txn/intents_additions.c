@@ -13,9 +13,11 @@ enum {
 	PROPOSED_BYTES_MAX = 4 << 20, /* Of the deferred pieces that are proposed together. */
 };
 
+/* NOLINTBEGIN(bugprone-macro-parentheses): `lock` is a name that the macro declares. */
 #define SHARERS_EACH(lock, driver, key)                                                                                \
 	for (const struct txn_lock *lock = next_sharer(txn_lock_first(driver, key)); lock != NULL;                     \
 		lock = next_sharer(txn_lock_next(lock)))
+/* NOLINTEND(bugprone-macro-parentheses) */
 
 static const struct txn_lock *next_sharer(const struct txn_lock *lock)
 {
