@@ -4,10 +4,12 @@
 
 #include <stdlib.h>
 
+#include "base/log.h"
 #include "base/time_units.h"
 #include "policy/backup/log_archive_rules.h"
 #include "server/node/backup/access.h"
 #include "server/node/backup/control.h"
+#include "server/node/last_records.h"
 #include "server/node/outside.h"
 #include "server/node/core.h"
 #include "server/node/health/probes.h"
@@ -17,6 +19,7 @@ enum {
 	REPORT_PERIOD_MS = 400,
 	REPORT_FRESH_MS = 2000, /* A node that has been silent for longer counts as unreachable, */
 	FIRST_REPORT_MS = 5000, /* except this early in the stage, if it answers probes. */
+	STOP_WAIT_MS = 10000,	/* A decommissioned node stops after this long even if a target fails. */
 	WAIT_MAX_MS = BACKUP_STALL_S * 1000,
 };
 
@@ -98,6 +101,32 @@ void log_archiver_run(struct node *node)
 	}
 	if (run->id != 0)
 		report(node, archiver, uploaded ? commit_epoch : 0);
+}
+
+bool node_archive_last_records(struct node *node)
+{
+	const struct backup_state *state = &node_map_in_force(node)->backup;
+	struct log_archiver *archiver = backup_control_state(node)->logs;
+	bool owed = false;
+
+	if (archiver->stopping_ns == 0)
+		archiver->stopping_ns = node_now_ns(node);
+	for (unsigned i = 0; i < BACKUP_TARGETS_MAX; i++) {
+		const struct log_pass *pass = archiver->passes[i];
+		const struct backup_target *target =
+			pass != NULL ? backup_target_find(state, log_pass_target(pass)) : NULL;
+
+		owed |= target != NULL && log_pass_owes_last_records(pass, target);
+	}
+	if (!owed)
+		return true;
+	if (node_now_ns(node) < archiver->stopping_ns + STOP_WAIT_MS * MS_NS) {
+		node_wake(node, SERVICE_ID(backup_control), 0);
+		return false;
+	}
+	log_warn("a backup target lacks the end of the ledger; keep the ledger directory for audits",
+		LOG_S("data", node_data_path(node)));
+	return true;
 }
 
 void log_archiver_reported(struct node *node, uint64_t from, struct bytes body)

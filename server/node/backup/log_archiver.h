@@ -17,6 +17,7 @@ struct log_archiver {
 	uint64_t commit_epoch;			     /* Of the latest COMMIT stage that this node has seen. */
 	uint64_t commit_ns, commit_us;		     /* When it first saw it. */
 	uint64_t reported_epoch, reported_ns;	     /* The last report. */
+	uint64_t stopping_ns;			     /* Since when the decommissioned node waits to stop, or 0. */
 	struct log_report {
 		uint64_t node, epoch, heard_ns;
 	} reports[MAP_NODES_MAX]; /* On meta's leader, by position of the node. */
@@ -34,6 +35,8 @@ bool log_archiver_settled(const struct node *node);
 struct log_pass *log_pass_new(struct node *node, uint64_t target); /* NULL: out of memory. */
 void log_pass_free(struct log_pass *pass);			   /* Accepts NULL, and a pass whose job is running. */
 uint64_t log_pass_target(const struct log_pass *pass);
+/* Whether the node is leaving the cluster, and can still add ledger records that the target lacks. */
+bool log_pass_owes_last_records(const struct log_pass *pass, const struct backup_target *target);
 /* Starts or continues a pass if one is due. If `commit_epoch` is not 0, one is due for that stage of a backup, and the
  * result says whether it has ended. */
 bool log_pass_run(struct log_pass *pass, const struct backup_target *target, uint64_t commit_epoch);

@@ -12,6 +12,7 @@
 #include "server/node/backup/control.h"
 #include "server/node/backup/ledger.h"
 #include "server/node/backup/log_archiver.h"
+#include "server/node/backup/targets.h"
 #include "server/node/ledger/head.h"
 #include "server/node/ledger/node_ledger.h"
 #include "server/node/core.h"
@@ -335,6 +336,35 @@ static bool has_news(const struct log_pass *pass, const struct backup_target *ta
 	       pass->map_digest != map_digest(map);
 }
 
+/* Whether the node is being drained or has been decommissioned. A fenced node must not write. */
+static bool is_leaving(const struct node *node)
+{
+	const struct cluster_map *map = node_map_in_force(node);
+	const struct map_node *own = map_node_find(map, node_self(node));
+
+	return own == NULL || (!map_node_takes_replicas(map, own) && !map_node_fenced(map, own->id));
+}
+
+/* The policies that took a node's ledger to a target move away before the node leaves, and its last records say so.
+ * It therefore completes its archive with the credentials that it still has. A ledger holds no policy's data. */
+static bool takes_last_records(const struct log_pass *pass, const struct backup_target *target)
+{
+	struct node *node = pass->node;
+
+	return is_leaving(node) && !target->read_only &&
+	       (pass->ledger_sequence != 0 || log_archive_takes_ledgers(node_map_in_force(node), target)) &&
+	       keyring_find(&backup_targets_state(node)->keyring, target) != NULL;
+}
+
+bool log_pass_owes_last_records(const struct log_pass *pass, const struct backup_target *target)
+{
+	const struct node *node = pass->node;
+
+	return node_io(node)->sign != NULL && takes_last_records(pass, target) &&
+	       (pass->stage != PASS_IDLE || !node_ledger_is_synced(node) ||
+		       pass->ledger_sequence != node_ledger_durable(node));
+}
+
 static bool is_due(struct log_pass *pass, const struct backup_target *target)
 {
 	const struct node *node = pass->node;
@@ -342,6 +372,8 @@ static bool is_due(struct log_pass *pass, const struct backup_target *target)
 	const struct map_node *own = map_node_find(map, node_self(node));
 	const uint64_t rested_ns = node_now_ns(node) - pass->ended_ns;
 
+	if (backup_control_state(node)->logs->stopping_ns != 0 && log_pass_owes_last_records(pass, target))
+		return !pass->behind || rested_ns >= LEAVING_PERIOD_MS * MS_NS;
 	if (node_now_ns(node) < pass->check_ns)
 		return false;
 	pass->check_ns = node_now_ns(node) + CHECK_PERIOD_MS * MS_NS;
@@ -365,7 +397,9 @@ static void stop_if_forbidden(struct log_pass *pass, const struct backup_target 
 bool log_pass_run(struct log_pass *pass, const struct backup_target *target, uint64_t commit_epoch)
 {
 	struct node *node = pass->node;
-	const bool taken = node_io(node)->sign != NULL && log_archive_takes_ledgers(node_map_in_force(node), target);
+	const bool is_last = takes_last_records(pass, target);
+	const bool taken =
+		node_io(node)->sign != NULL && (is_last || log_archive_takes_ledgers(node_map_in_force(node), target));
 	const bool owed = commit_epoch != 0 && pass->ended_epoch != commit_epoch;
 
 	if (pass->stage == PASS_LOGS)
@@ -375,7 +409,7 @@ bool log_pass_run(struct log_pass *pass, const struct backup_target *target, uin
 			return true;
 		pass->for_epoch = commit_epoch;
 		pass->incomplete = false;
-		if (!backup_access_needed(node, target)) { /* The node has no credentials for it. */
+		if (!is_last && !backup_access_needed(node, target)) { /* The node has no credentials for it. */
 			end_pass(pass, STATUS_OK);
 			return true;
 		}

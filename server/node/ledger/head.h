@@ -9,5 +9,6 @@ struct node;
 /* With OK the head covers every record so far, including the certificate that the node signs with now.
  * BUSY: records are on their way to the disk. DENIED: the node cannot sign. */
 enum status node_ledger_head(struct node *node, struct ledger_head *head) MUST;
+bool node_ledger_is_synced(const struct node *node); /* Whether every appended record is durable. */
 
 #endif

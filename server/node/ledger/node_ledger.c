@@ -1038,11 +1038,16 @@ static bool head_sign(struct node *node, struct ledger_head *head)
 	return true;
 }
 
+bool node_ledger_is_synced(const struct node *node)
+{
+	return node->ledger == NULL || node_ledger_durable(node) >= ledger_appended(node->ledger->ledger);
+}
+
 enum status node_ledger_head(struct node *node, struct ledger_head *head)
 {
 	if (node->io.sign == NULL || !certificate_record(node))
 		return STATUS_DENIED;
-	if (node_ledger_durable(node) < ledger_appended(node->ledger->ledger))
+	if (!node_ledger_is_synced(node))
 		return STATUS_BUSY;
 	return head_sign(node, head) ? STATUS_OK : STATUS_DENIED;
 }

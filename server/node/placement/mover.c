@@ -29,6 +29,7 @@
 #include "policy/placement/placement.h"
 #include "server/node/erasure/erasure.h"
 #include "server/node/gateway/read.h"
+#include "server/node/last_records.h"
 #include "server/node/ledger/node_ledger.h"
 #include "server/node/residency.h"
 #include "server/node/meta_change.h"
@@ -918,7 +919,7 @@ static void mover_run(struct node *node)
 		settled = false;
 	if (node->meta != NULL && driver_leads(node->meta->driver) && !move_meta(node))
 		settled = false;
-	if (gone && !node->failed && may_stop(node)) {
+	if (gone && !node->failed && may_stop(node) && node_archive_last_records(node)) {
 		withdraw(node);
 		return;
 	}
