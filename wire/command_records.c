@@ -39,8 +39,10 @@ struct bytes records_step_split(struct bytes step, struct record_condition *cond
 	if (unpack_u8(&items) == RECORDS_ADD_IF) {
 		found.key = unpack_bytes(&items, LARGE_KEY_SIZE);
 		found.version = unpack_u64(&items);
+		struct unpacker inner = items;
+
 		step = unpack_raw(&items, items.size - items.at);
-		if (items.bad || found.key.size == 0 || step.size == 0 || *(const uint8_t *)step.data != RECORDS_ADD)
+		if (items.bad || found.key.size == 0 || unpack_u8(&inner) != RECORDS_ADD)
 			step = bytes_of(NULL, 0);
 	}
 	if (condition != NULL)

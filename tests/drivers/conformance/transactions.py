@@ -65,7 +65,8 @@ async def additions_in_transactions(driver: Driver) -> None:
     await client.ok("transaction", steps=[("add", shop, 0), *(("add", payer, 1) for payer in payers)], home="us")
     await client.ok("watch_open", watch="shop", prefix=shop)
     equal((await client.ok("watch_next", watch="shop")).text("event"), "gap")
-    await asyncio.gather(*(client.ok("transaction", steps=[("add", payer, -1, 0), ("add", shop, 1)]) for payer in payers))
+    await asyncio.gather(*(client.ok("transaction", steps=[("add", payer, -1, 0), ("add", shop, 1)])
+                           for payer in payers))
     refused = await client.refused("out_of_bounds", "transaction", steps=[("add", payers[0], -1, 0), ("add", shop, 1)])
     equal((refused.number("counter"), await client.get(shop)), (0, b"20"))
     seen = [(0, 0)]

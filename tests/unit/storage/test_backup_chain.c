@@ -1057,7 +1057,7 @@ static void test_a_deadline_keeps_the_backups_of_an_ancestor_without_inventory(v
 	eu.base = eu.verified = 80;
 	parent.version = parent.inventoried = 0;
 	for (size_t i = 0; i < 2; i++) {
-		strcpy(eu.name, names[i]);
+		snprintf(eu.name, sizeof(eu.name), "%s", names[i]);
 		prune_by_deadline(200, NULL);
 		assert_int_equal(pruned.objects, 0);
 		assert_problem("bb000000-10 is of an earlier cluster that may be only partly restored");

@@ -315,7 +315,7 @@ static void test_the_index_leads_to_a_batch_that_a_listing_has_missed(void **sta
 
 static void test_a_lost_merged_batch_is_noticed(void **state)
 {
-	struct exclusion_object merged;
+	struct exclusion_object merged = { 0 };
 
 	(void)state;
 	erase(EXCLUSION_MERGE_MIN);
@@ -339,7 +339,7 @@ static void test_a_lost_merged_batch_is_noticed(void **state)
 
 static void test_a_merge_does_not_hide_a_damaged_or_lost_batch(void **state)
 {
-	struct exclusion_object batch;
+	struct exclusion_object batch = { 0 };
 
 	for (unsigned removes = 0; removes < 2; removes++) {
 		set_up(state);
@@ -356,7 +356,7 @@ static void test_a_merge_does_not_hide_a_damaged_or_lost_batch(void **state)
 
 static void test_a_target_that_refuses_deletions_gets_one_merged_batch(void **state)
 {
-	struct exclusion_object merged;
+	struct exclusion_object merged = { 0 };
 
 	(void)state;
 	f.removal = STATUS_DENIED;
