@@ -398,7 +398,7 @@ static void read_batch(struct exclusion_object object)
 /* A restore goes on without a pruned batch, but not without a damaged one. */
 static void test_a_batch_without_sources_is_read_in_place_of_one_that_is_gone(void **state)
 {
-	struct exclusion_object gone, merged;
+	struct exclusion_object gone = { 0 }, merged = { 0 };
 
 	(void)state;
 	erase(EXCLUSION_MERGE_MIN);
