@@ -407,6 +407,7 @@ static void take_certificate(struct chain *chain, const struct ledger_record *re
 	}
 	struct chain_certificate *taken = &chain->certificates[chain->certificate_count++];
 	*taken = (struct chain_certificate){ .certificate = certificate,
+		.since = record->sequence,
 		.out = audit_pins(chain->audit, record->digest) ? 0 : record->sequence,
 		.has_unknown_ca = trust == CERTIFICATE_CA_UNKNOWN,
 		.has_fallback_ca = trust == CERTIFICATE_CA_FALLBACK };

@@ -51,6 +51,7 @@ struct chain_file {
 struct chain_certificate {
 	struct x509_st *certificate;
 	uint8_t issuer[SHA256_SIZE]; /* key of its authority */
+	uint64_t since;		     /* The sequence of its record. */
 	uint64_t out;		     /* sequence of the record since which that is not pinned; 0: it is */
 	bool has_unknown_ca;	     /* No trusted CA has the key `issuer`, so the certificate is unverified. */
 	bool has_fallback_ca;	     /* Only the default cas.pem has that key. */

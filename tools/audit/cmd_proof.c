@@ -158,6 +158,16 @@ static const struct audited *unsigned_finding(const struct proof_scope *scope, c
 	return NULL;
 }
 
+/* A new node can sign a head before its ledger has its certificate. A proof that ended there could not be verified. */
+static bool has_usable_head(const struct audited *audited)
+{
+	const struct chain *chain = &audited->chain;
+
+	return audited->head != NULL &&
+	       (!audited->read || (chain->certificate_count > 0 &&
+					  chain->certificates[0].since <= audited->head->head.at.sequence));
+}
+
 static int require_ledgers(const struct invocation *invocation, const struct auditing *auditing)
 {
 	for (uint32_t i = 0; i < auditing->count; i++) {
@@ -167,7 +177,7 @@ static int require_ledgers(const struct invocation *invocation, const struct aud
 			return fail(invocation, "DOM-L001",
 				"cannot build a proof from a ledger that fails verification",
 				"list the findings with `domctl audit verify`", "%s", audited->chain.place.text);
-		if (audited->gone_us == 0 && (audited->has_gap || audited->head == NULL))
+		if (audited->gone_us == 0 && (audited->has_gap || !has_usable_head(audited)))
 			return fail(invocation, "DOM-L002", "a node's part of the proof is missing",
 				"make sure every node is reachable; a new node takes up to 15 s to publish its first "
 				"ledger head",
@@ -202,9 +212,9 @@ static json_t *cluster_proof(
 	proving->policy_count = 0;
 	prove_policy(proving, shard->policy);
 	for (const struct audited *audited = auditing->at; audited < auditing->at + auditing->count; audited++) {
-		if (audited->read && audited->head != NULL && audited->chain.unknown_ca_at == 0)
+		if (audited->read && has_usable_head(audited) && audited->chain.unknown_ca_at == 0)
 			json_array_append_new(nodes, node_proof(audited, proving));
-		if (audited->has_gap || audited->head == NULL)
+		if (audited->has_gap || !has_usable_head(audited))
 			json_array_append_new(absent, absent_node(audited));
 	}
 	set(proof, "cluster", json_string(map->name));
