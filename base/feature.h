@@ -99,6 +99,7 @@ enum feature {
 	FEATURE_ERASE_RIGHT = 5,	/* the access table can require a right to erase */
 	FEATURE_ERASE_FOUND = 5,	/* a receipt says whether the name was found */
 	FEATURE_HOLDS = 5,		/* subjects have legal holds */
+	FEATURE_RETAIN = 5,		/* policies set `retain` */
 	FEATURE_TXN_ADD = 5,		/* a transaction adds to counters */
 	FEATURE_TXN_RANGES = 5,		/* a transaction scans ranges, and expects them to be unchanged */
 	/* The next one: what is new with it, and FEATURE_NEWEST moves. */

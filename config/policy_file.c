@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 
 #include "base/text.h"
 #include "base/units.h"
@@ -243,6 +244,54 @@ static bool read_follow(struct schema_reader *reader, const struct yaml_node *no
 	       schema_mistake(reader, node, "auto, true or false", NULL);
 }
 
+static bool read_duration(
+	struct schema_reader *reader, const struct yaml_node *node, const struct field_spec *field, uint64_t *value)
+{
+	uint64_t us;
+
+	if (node->kind != YAML_SCALAR || !parse_duration_us(node->text, &us))
+		return schema_mistake(reader, node, "a duration", field->errors.syntax_cure);
+	*value = us / field->unit_us;
+	return (us % field->unit_us == 0 && *value >= field->min && *value <= field->max) ||
+	       schema_mistake(reader, node, field->errors.range, field->errors.range_cure);
+}
+
+/* Whether a valid duration uses years or months. No other unit starts with y or mo. */
+static bool has_calendar_unit(const char *text)
+{
+	for (const char *c = text + 1; *c != '\0'; c++) {
+		if (!isalpha((unsigned char)c[-1]) && (strncasecmp(c, "y", 1) == 0 || strncasecmp(c, "mo", 2) == 0))
+			return true;
+	}
+	return false;
+}
+
+/* Elsewhere a year has 365 days and a month 30. Here both are as long as the calendar can make them. */
+static bool read_retain(struct schema_reader *reader, const struct yaml_node *node, struct policy *policy)
+{
+	const struct field_spec *field = field_with_flag(FIELD_FLAG_RETAIN);
+	uint64_t seconds = 0;
+
+	if (!read_duration(reader, node, field, &seconds))
+		return false;
+	if (has_calendar_unit(node->text)) {
+		const char *unit = node->text + strspn(node->text, "0123456789 ");
+		const uint32_t count = (uint32_t)strtoul(node->text, NULL, 10);
+		const uint32_t months = tolower((unsigned char)*unit) == 'y' ? 12 * count : count;
+
+		if (strpbrk(unit, "0123456789") != NULL)
+			return schema_mistake(reader, node, "a whole number of years or of months",
+				"use one unit and no fraction, such as 10y, 18mo or 550d");
+		seconds = retain_years_s(months / 12) + (uint64_t)(months % 12) * 31 * 86400;
+	}
+	if (seconds > field->max)
+		return schema_mistake(reader, node, field->errors.range, field->errors.range_cure);
+	policy->retain_s = (uint32_t)seconds;
+	if (retention_is_implausible(policy->retain_s))
+		schema_warn(reader, node, "retains keys for less than a day", SHORT_RETENTION_FIX);
+	return true;
+}
+
 static const struct {
 	const char *name;
 	bool (*read)(struct schema_reader *reader, const struct yaml_node *node, struct policy *policy);
@@ -254,6 +303,7 @@ static const struct {
 	{ "isolated", read_isolated },
 	{ "access_log", read_access_log },
 	{ "owners", read_owners },
+	{ "retain", read_retain },
 };
 
 static bool read_number(
@@ -263,18 +313,6 @@ static bool read_number(
 
 	snprintf(range, sizeof(range), "a number from %" PRIu64 " to %" PRIu64, field->min, field->max);
 	return schema_number(reader, node, range, field->min, field->max, value);
-}
-
-static bool read_duration(
-	struct schema_reader *reader, const struct yaml_node *node, const struct field_spec *field, uint64_t *value)
-{
-	uint64_t us;
-
-	if (node->kind != YAML_SCALAR || !parse_duration_us(node->text, &us))
-		return schema_mistake(reader, node, "a duration", field->errors.syntax_cure);
-	*value = us / field->unit_us;
-	return (us % field->unit_us == 0 && *value >= field->min && *value <= field->max) ||
-	       schema_mistake(reader, node, field->errors.range, field->errors.range_cure);
 }
 
 static bool read_word(

@@ -29,6 +29,7 @@ struct field_extension {
 enum {
 	FIELD_FLAGS_MAX = 8,
 	FIELD_FLAG_LATER = 3, /* The first flag that is not part of the level 2 encoding. */
+	FIELD_FLAG_RETAIN = 5,
 };
 
 struct field_spec {

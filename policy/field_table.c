@@ -184,6 +184,27 @@ static void access_log_write(const struct policy *policy, struct text *text)
 	text_add(text, " }");
 }
 
+static void retain_write(const struct policy *policy, struct text *text)
+{
+	const uint32_t years = retain_whole_years(policy->retain_s);
+	char period[UNITS_TEXT_MAX];
+
+	if (years == 0 && policy->retain_s != 0) {
+		text_add(text, format_duration(period, sizeof(period), (uint64_t)policy->retain_s * SECOND_US));
+		return;
+	}
+	text_add_u64(text, years);
+	text_add(text, years == 0 ? "" : "y");
+}
+
+static void retain_describe(const struct policy *policy, struct text *text)
+{
+	if (policy->retain_s == 0)
+		return;
+	text_add(text, "; retain ");
+	retain_write(policy, text);
+}
+
 /* Each of these gives a row its type, its member of struct policy, and its range. */
 #define TYPED(kind, name)		.type = (kind), .member = STRUCT_MEMBER(struct policy, name)
 #define PLACES(name)			TYPED(FIELD_TYPE_PLACES, name)
@@ -309,6 +330,17 @@ const struct field_spec policy_fields[] = {
 			.flag = 4,
 			.written = "follow: auto",
 			.not_signed = true } },
+	{ "retain", DURATION(retain_s, SECOND_US, 0, RETAIN_S_MAX), .extension = { .level = FEATURE_RETAIN, .flag = FIELD_FLAG_RETAIN },
+		.as_strict = field_is_at_least, .loosened = " is shorter than the enclosing policy requires",
+		.widening = { "retain", "has its retention removed or shortened" }, .json = "retain_s",
+		.write = retain_write, .describe = retain_describe,
+		.errors = { "write a number with a unit, such as 10y or 90d, or 0 for no retention",
+			"a whole number of seconds from 1s to 100y",
+			"set how long each key must be kept, such as 10y, or 0 for no retention" },
+		.help = { "0, or a duration, 1s to 100y", "0",
+			"How long after it was written a key cannot be overwritten, deleted, expired or erased. Years "
+			"include their leap days, and a month has 31 days.",
+			"retain: 10y" } },
 };
 const size_t policy_field_count = sizeof(policy_fields) / sizeof(policy_fields[0]);
 static_assert(sizeof(policy_fields) / sizeof(policy_fields[0]) <= POLICY_FIELDS_MAX, "raise POLICY_FIELDS_MAX");

@@ -1,6 +1,7 @@
 /* policy/rules.c: see policy/rules.h: defaults, contradictions, and what a policy says of one site. The range of
  * each field is in field_table.c, its bytes in rules_codec.c, the order of policies in tighten.c. */
 #include "policy/rules.h"
+#include "base/units.h"
 #include "policy/rules_internal.h"
 
 #include <assert.h>
@@ -458,11 +459,23 @@ static bool check_witness(const struct policy *policy, struct flaw *flaw)
 	return true;
 }
 
+static bool check_retain(const struct policy *policy, struct flaw *flaw)
+{
+	char ttl[UNITS_TEXT_MAX], retain[UNITS_TEXT_MAX];
+
+	if (policy->ttl_ms == 0 || policy->ttl_ms >= (uint64_t)policy->retain_s * 1000)
+		return true;
+	format_duration(ttl, sizeof(ttl), policy->ttl_ms * 1000);
+	format_duration(retain, sizeof(retain), (uint64_t)policy->retain_s * 1000000);
+	return flaw_set(flaw, policy, REASON("ttl is ", ttl, ", but retain keeps each key for ", retain),
+		CURE("set ttl: ", retain, " or longer, or remove it"));
+}
+
 bool policy_check(const struct policy *policy, struct flaw *flaw)
 {
 	*flaw = (struct flaw){ 0 };
 	return check_form(policy, flaw) && check_places(policy, flaw) && check_numbers(policy, flaw) &&
-	       check_witness(policy, flaw) && check_survive(policy, flaw);
+	       check_witness(policy, flaw) && check_survive(policy, flaw) && check_retain(policy, flaw);
 }
 
 /* --- rules without effect -------------------------------------------------------------------------------------- */

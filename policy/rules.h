@@ -2,8 +2,8 @@
  * Plain struct of bounded size, filled by config/ from YAML or by policy_decode from meta's log. Pure.
  *
  * "Tighten" speaks of where bytes may be and who may touch them: store_in minus never_in, witness_in, read_from,
- * write_from, transit, erase_within, encrypted. Copies, spread, survive, ack, reads, lead_in, follow, isolated, ttl
- * are free. */
+ * write_from, transit, erase_within, encrypted, retain. Copies, spread, survive, ack, reads, lead_in, follow, isolated,
+ * ttl are free. */
 #ifndef DOMICILE_POLICY_RULES_H
 #define DOMICILE_POLICY_RULES_H
 
@@ -20,6 +20,7 @@ enum { WITNESSED_COPIES = 2 }; /* with a witness: exactly so many, in as many re
 enum { ISOLATED_STALE_MS_MAX = 24 * 3600 * 1000 };
 #define TTL_MS_MAX ((uint64_t)36500 * 86400 * 1000)
 enum { ERASE_WITHIN_S_MIN = 10, ERASE_WITHIN_S_DEFAULT = 24 * 3600, ERASE_WITHIN_S_MAX = 366 * 24 * 3600 };
+#define RETAIN_S_MAX ((uint32_t)36525 * 86400) /* 100 years. */
 enum { SHARDS_PER_POLICY = 8, SHARDS_PER_POLICY_MAX = 4096 }; /* Default of `shards`; limit, also for splits. */
 
 enum { ACCESS_LOG_KEEP_S_MIN = 10, ACCESS_LOG_KEEP_S_DEFAULT = 90 * 86400, ACCESS_LOG_KEEP_S_MAX = 3660 * 86400 };
@@ -73,6 +74,7 @@ struct policy {
 	uint16_t shards; /* Initial shard count, up to SHARDS_PER_POLICY_MAX; 0 if not set. Use policy_shards(). */
 	uint32_t access_log_keep_s;	     /* How long access records are kept; 0 if the policy has no access log. */
 	uint32_t access_log_mib;	     /* The size limit of that log on each node; 0 if there is none. */
+	uint32_t retain_s; /* Each key is preserved for this long after it was written; 0 if not. Level 5. */
 	struct forgotten_versions forgotten; /* Level 4. Stored in the map, not with the rules, and not signed. */
 };
 
@@ -86,6 +88,20 @@ static inline const char *policy_follow_name(const struct policy *policy)
 static inline uint32_t policy_shards(const struct policy *policy)
 {
 	return policy->shards == 0 ? SHARDS_PER_POLICY : policy->shards;
+}
+
+/* The length of the longest run of so many calendar years, so that a retention in years never ends early. */
+static inline uint64_t retain_years_s(uint32_t years)
+{
+	return ((uint64_t)years * 365 + ((uint64_t)years + 3) / 4) * 86400;
+}
+
+/* The inverse of retain_years_s(); 0 if the period is not a number of years. */
+static inline uint32_t retain_whole_years(uint32_t retain_s)
+{
+	const uint32_t years = retain_s / (365 * 86400);
+
+	return retain_years_s(years) == retain_s ? years : 0;
 }
 
 /* What a rule is wrong about, for people: reason and cure; line and column when it came from a file. */
