@@ -24,6 +24,7 @@ struct notify {
 	struct event *timer;  /* the next beat, or the next attempt */
 	char state[STATE_TEXT_MAX];
 	bool told;     /* the manager has state */
+	bool ready;    /* READY=1 has been sent. */
 	bool stopping; /* said last: what comes after it is of no interest */
 };
 
@@ -62,10 +63,12 @@ static bool send_text(const struct notify *notify, const char *text)
 /* Sends what the manager does not have yet, or else a beat, and sees to the next one. */
 static void beat(struct notify *notify)
 {
-	uint64_t delay_us = notify->watchdog_us / BEATS;
 	if (!notify->told)
 		notify->told = send_text(notify, notify->state);
-	if (notify->watchdog_us > 0)
+	notify->ready |= notify->told && strncmp(notify->state, "READY=1", 7) == 0;
+	/* Any beat starts systemd's watchdog. Starting and stopping block the loop, for a key or for the disk. */
+	uint64_t delay_us = notify->ready && !notify->stopping ? notify->watchdog_us / BEATS : 0;
+	if (delay_us > 0)
 		send_text(notify, "WATCHDOG=1");
 	if (!notify->told && (delay_us == 0 || delay_us > AGAIN_MS * 1000))
 		delay_us = AGAIN_MS * 1000;

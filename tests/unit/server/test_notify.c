@@ -151,6 +151,10 @@ static void the_loop_feeds_the_watchdog(void **state)
 	setenv("WATCHDOG_PID", own, 1);
 	setenv("WATCHDOG_USEC", "30000", 1);
 	assert_int_equal(notify_new(base, &notify), STATUS_OK);
+	notify_say(notify, NOTIFY_STARTING, "waiting for a key");
+	event_base_loop(base, EVLOOP_ONCE);
+	hear();
+	assert_string_equal(heard, "STATUS=waiting for a key|"); /* A beat would start the watchdog. */
 	notify_say(notify, NOTIFY_READY, "serving");
 	hear();
 	assert_string_equal(heard, "READY=1\nSTATUS=serving|WATCHDOG=1|");
@@ -160,6 +164,10 @@ static void the_loop_feeds_the_watchdog(void **state)
 		hear();
 		assert_string_equal(heard, "WATCHDOG=1|");
 	}
+	notify_say(notify, NOTIFY_STOPPING, "flushing");
+	event_base_loop(base, EVLOOP_ONCE);
+	hear();
+	assert_string_equal(heard, "STOPPING=1\nSTATUS=flushing|");
 	notify_free(notify);
 	/* Meant for another process: no beats, but the rest. */
 	setenv("WATCHDOG_PID", "1", 1);
