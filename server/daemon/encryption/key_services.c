@@ -17,6 +17,7 @@
 enum {
 	POLL_MS = 20,
 	CANCEL_WAIT_MS = 500, /* For a cancelled call to close its connection or kill its command. */
+	COMMANDS_MAX = 8,     /* At once. A cloud's command line takes about 0.45 s of CPU and 40 MiB. */
 };
 static_assert((int)KEY_NAME_MAX == (int)OUTER_KEY_NAME_MAX, "DATA_KEYS stores the names that config/ accepts");
 
@@ -37,6 +38,8 @@ struct key_services {
 	pthread_mutex_t lock;	    /* For the fields below. */
 	struct job *abandoned;	    /* Their threads have not been joined. */
 	struct key_failure failure; /* Its status is OK if there is none. */
+	pthread_cond_t command_ended;
+	uint64_t commands_queued, commands_ended; /* Since the start. Commands run in the order of the queue. */
 };
 
 static enum status call_service(struct key_call *call)
@@ -146,7 +149,7 @@ static enum status new_job(struct key_services *services, const char *name, stru
 	return problem ? fail(error, STATUS_DENIED, problem) : STATUS_OK;
 }
 
-static enum status perform(struct key_services *services, struct job **job, struct key_error *error)
+static enum status run_and_await(struct key_services *services, struct job **job, struct key_error *error)
 {
 	if (*services->stopping)
 		return fail(error, STATUS_CANNOT_CONNECT, "the node is stopping");
@@ -155,6 +158,24 @@ static enum status perform(struct key_services *services, struct job **job, stru
 	if (!worker_thread_start(&(*job)->thread, run_job, *job))
 		return fail(error, STATUS_CANNOT_CONNECT, "cannot start a thread; check TasksMax= or ulimit -u");
 	return await_job(services, job, error);
+}
+
+/* A command's timeout begins when its turn comes. Every earlier one ends within its own, or at once on shutdown. */
+static enum status perform(struct key_services *services, struct job **job, struct key_error *error)
+{
+	if ((*job)->call.name.kind != KEY_KIND_EXEC)
+		return run_and_await(services, job, error);
+	pthread_mutex_lock(&services->lock);
+	for (const uint64_t turn = services->commands_queued++; turn >= services->commands_ended + COMMANDS_MAX;)
+		pthread_cond_wait(&services->command_ended, &services->lock);
+	pthread_mutex_unlock(&services->lock);
+	const enum status status = run_and_await(services, job, error);
+
+	pthread_mutex_lock(&services->lock);
+	services->commands_ended++;
+	pthread_cond_broadcast(&services->command_ended);
+	pthread_mutex_unlock(&services->lock);
+	return status;
 }
 
 static enum status finish(struct key_services *services, const char *name, struct job *job, enum status status,
@@ -223,6 +244,7 @@ struct key_services *key_services_new(
 	services->stopping = stopping;
 	services->timeout_ms = timeout_ms;
 	pthread_mutex_init(&services->lock, NULL);
+	pthread_cond_init(&services->command_ended, NULL);
 	for (uint32_t i = 0; i < config->policy_count; i++)
 		services->policy_keys[i] = (struct policy_key){ config->policies[i].policy, config->policies[i].key };
 	for (uint32_t i = 0; i < config->previous_count; i++)
@@ -237,6 +259,7 @@ void key_services_free(struct key_services *services)
 	(void)is_stuck(services, "");
 	for (const struct job *job = services->abandoned; job; job = job->next)
 		pthread_detach(job->thread); /* The thread keeps its job. */
+	pthread_cond_destroy(&services->command_ended);
 	pthread_mutex_destroy(&services->lock);
 	free(services);
 }

@@ -64,6 +64,19 @@ static void confirm_refusal(struct node *node, struct root *root, const char *er
 		LOG_S("error", error));
 }
 
+/* Each root has its own phase in the period, so that the checks of many keys do not start together. */
+static uint64_t next_check_ns(const struct node *node, const struct root *root, uint64_t started_ns)
+{
+	const struct encryption *state = encryption_state(node);
+	const uint64_t period_ns = encryption_settings(node)->check_us * 1000;
+
+	if (state->root_count == 1)
+		return started_ns + period_ns;
+	const uint64_t phase_ns = period_ns / state->root_count * (uint64_t)(root - state->roots);
+
+	return started_ns + period_ns - (started_ns + phase_ns) % period_ns;
+}
+
 void checks_take(struct node *node, struct root *root)
 {
 	const struct key_call *call = root->call;
@@ -74,7 +87,7 @@ void checks_take(struct node *node, struct root *root)
 		status = data_keys_unlock(node_data_keys(node), root->key.id, &call->secret);
 		error = key_unlock_error(status);
 	}
-	root->check_ns = call->started_ns + encryption_settings(node)->check_us * 1000;
+	root->check_ns = next_check_ns(node, root, call->started_ns);
 	if (root->checked_us == 0)
 		encryption_state(node)->unsettled = true;
 	root->checked_us = node_time(node).wall_us;
