@@ -3,7 +3,7 @@
 usage: kms_mock.py TOOL ARGUMENT...
 
 With MOCK_ERROR set, it prints that to standard error and exits with MOCK_STATUS.
-MOCK_VERSION is the newest version of the Azure key.
+MOCK_VERSION is the newest version of the Azure key, and MOCK_DISABLED a version that is disabled.
 """
 import base64
 import os
@@ -44,5 +44,7 @@ else:
     kid = flag("--id")
     if kid.count("/") == 4:
         kid += "/" + os.environ.get("MOCK_VERSION", "a") * 32
+    if kid[-1] == os.environ.get("MOCK_DISABLED"):
+        sys.exit(f"ERROR: (Forbidden) Operation {words[2]} is not allowed on a disabled key.")
     result = base64.b64encode(transform(base64.b64decode(data, validate=True), kid)).decode()
     print({"result": result, "join(' ', [kid, result])": f"{kid} {result}"}[flag("--query")])
