@@ -20,6 +20,38 @@ bool outage_lacks_key(const struct statuses *statuses, uint64_t node, uint64_t s
 		       condition_find(statuses_node(statuses, node)->json, "key_locked") != NULL);
 }
 
+/* A shard that locked keys alone have stopped has no quorum to lose, and neither has a region without an open voter. */
+static bool lock_weakens(const struct cluster_map *map, const struct statuses *statuses, const struct map_shard *shard,
+	const struct map_node *node)
+{
+	unsigned voters = 0, open = 0;
+	bool locked_here = false, open_nearby = false;
+
+	for (unsigned i = 0; i < shard->replica_count; i++) {
+		const struct map_node *voter = map_node_find(map, shard->replicas[i].node);
+
+		if (voter == NULL || shard->replicas[i].role == ROLE_LEARNER)
+			continue;
+		const bool locked = outage_lacks_key(statuses, voter->id, shard->id);
+
+		voters++;
+		open += !locked;
+		locked_here |= locked && voter == node;
+		open_nearby |= !locked && voter->region == node->region;
+	}
+	return locked_here && open_nearby && open > voters / 2;
+}
+
+bool outage_lock_weakens_region(const struct cluster_map *map, const struct statuses *statuses, uint64_t node)
+{
+	const struct map_node *own = map_node_find(map, node);
+
+	for (uint32_t i = 0; own != NULL && i < map->shard_count; i++)
+		if (lock_weakens(map, statuses, &map->shards[i], own))
+			return true;
+	return false;
+}
+
 static bool is_unreachable(const struct node_status *status)
 {
 	return node_health_of(status) != NODE_HEALTH_ALIVE && node_health_of(status) != NODE_HEALTH_UNRESOLVED;

@@ -16,6 +16,9 @@ struct node_blame {
  * key. A node that lacks a policy's key creates none of its replicas. */
 bool outage_lacks_key(const struct statuses *statuses, uint64_t node, uint64_t shard);
 
+/* Whether the node is a locked voter of a shard that could serve, and that another node of its region votes in. */
+bool outage_lock_weakens_region(const struct cluster_map *map, const struct statuses *statuses, uint64_t node);
+
 /* Whether the shard has no leader because too many of its voters are not alive, locked or on a full disk. If so,
  * marks those in `blame`, which is in the map's order. If they are fewer, it sets only their `election`. */
 bool outage_blame_shard(const struct cluster_map *map, const struct statuses *statuses, const struct map_shard *shard,

@@ -12,6 +12,7 @@
 #include "base/secret.h"
 #include "base/text.h"
 #include "client/view/consent.h"
+#include "client/view/outages.h"
 #include "replication/meta/meta_proposal.h"
 #include "server/daemon/thread/block_pool.h"
 #include "server/daemon/certificates.h"
@@ -19,6 +20,7 @@
 #include "server/daemon/thread/journal_thread.h"
 #include "server/node/access/front.h"
 #include "server/daemon/front/observer.h"
+#include "server/node/conditions.h"
 #include "server/node/counts.h"
 #include "server/daemon/own_client.h"
 #include "server/daemon/server_internal.h"
@@ -104,11 +106,26 @@ static unsigned show_ready(void *arg, const char *policy, struct http_check chec
 	return 6;
 }
 
+/* Asks the other nodes only while a key is locked here, and assumes the worst until they have replied. */
+static bool lock_weakens_region(struct web *web)
+{
+	const struct node *node = web->server->node;
+	bool fresh;
+
+	if (!node_condition_active(node, CONDITION_KEY_LOCKED))
+		return false;
+	const struct statuses *statuses = observer_look(web->observer, &fresh);
+
+	return !fresh || outage_lock_weakens_region(node_map(node), statuses, node_id(node));
+}
+
 static void show_caught_up(void *arg, bool ready, struct http_check *result)
 {
 	struct web *web = arg;
 	const struct node_time time = server_time();
+	const bool locked = lock_weakens_region(web);
 
+	ready = ready && !locked;
 	if (!ready)
 		web->ready_ns = 0;
 	else if (web->ready_ns == 0)
@@ -117,7 +134,9 @@ static void show_caught_up(void *arg, bool ready, struct http_check *result)
 
 	web->caught_up = ready && (web->caught_up || node_replicas_behind(server_node(web->server), time, web->ready_ns,
 							     leaderless) == 0);
-	check(result, "caught_up", web->caught_up, "a replica may lack writes from before this node was ready");
+	check(result, "caught_up", web->caught_up,
+		locked ? "a replica is locked here, while its shard serves on other nodes"
+		       : "a replica may lack writes from before this node was ready");
 }
 
 /* --- the last second ------------------------------------------------------------------------------------- */
