@@ -156,10 +156,30 @@ static bool read_pod(struct parser *parser, const struct yaml_node *entry, uint3
 	if (fields[NODE_ADDRESS] != NULL)
 		return read_address(parser, index);
 	fields[NODE_ADDRESS] = entry->key; /* Errors about the address point here. */
-	snprintf(node->address, sizeof(node->address),
-		"domicile-node-%s-0.domicile.domicile-%s.svc.cluster.local" CONFIG_DEFAULT_PORT, entry->key->text,
-		parser->file->topology.regions[node->region].name);
-	return true;
+	const int size = snprintf(node->address, sizeof(node->address),
+		"domicile-node-%s-0.domicile.%s-%s.svc.cluster.local" CONFIG_DEFAULT_PORT, entry->key->text,
+		parser->file->namespace_prefix, parser->file->topology.regions[node->region].name);
+
+	return size < (int)sizeof(node->address) ||
+	       schema_fault(&parser->reader, entry->key, "shorten the names of the node, its region or its namespace",
+		       "the pod's address is too long");
+}
+
+static bool read_kubernetes(struct parser *parser)
+{
+	static const char *const keys[] = { "namespace_prefix" };
+	static const struct map_shape shape = { keys, 1, 1, "a map with namespace_prefix", "in kubernetes", 0 };
+	const struct yaml_node *node = parser->top[TOP_KUBERNETES], *prefix = NULL;
+	struct cluster_file *file = parser->file;
+
+	memcpy(file->namespace_prefix, "domicile", sizeof("domicile"));
+	if (node == NULL || node->kind != YAML_MAP)
+		return schema_boolean(&parser->reader, node, &file->kubernetes);
+	file->kubernetes = true;
+	return schema_fields(&parser->reader, node, &shape, &prefix) &&
+	       cluster_check_name(&parser->reader, prefix, "a namespace prefix") &&
+	       schema_text(&parser->reader, prefix, "a namespace prefix", file->namespace_prefix,
+		       sizeof(file->namespace_prefix));
 }
 
 static bool name_is_listed(const struct parser *parser, const char *name)
@@ -314,6 +334,7 @@ static bool render_node(
 	}
 	if (config->services.min_rules_sequence > parser->file->min_rules_sequence)
 		parser->file->min_rules_sequence = config->services.min_rules_sequence;
+	node->http_tls = config->http_tls[0] != '\0';
 	node->configuration = node_settings_render(&settings);
 	return true;
 }
@@ -452,8 +473,7 @@ static bool read_cluster(struct parser *parser, const struct yaml_node *root)
 		!cluster_check_name(reader, parser->top[TOP_CLUSTER], "a cluster name") ||
 		!schema_text(reader, parser->top[TOP_CLUSTER], "a cluster name", file->name, sizeof(file->name)) ||
 		!topology_read_regions(reader, parser->top[TOP_REGIONS], &file->topology, parser->regions) ||
-		!check_regions(parser) || !schema_boolean(reader, parser->top[TOP_KUBERNETES], &file->kubernetes) ||
-		!read_nodes(parser) || !read_encryption(parser))
+		!check_regions(parser) || !read_kubernetes(parser) || !read_nodes(parser) || !read_encryption(parser))
 		return false;
 	for (size_t i = TOP_POLICIES; i <= TOP_BINDINGS; i++) {
 		if (parser->top[i] != NULL && !policy_file_read_section(reader, parser->top[i], &file->policies))

@@ -43,6 +43,7 @@ struct cluster_file_node {
 	uint32_t instance;		/* Position among the nodes of its machine, from 0. */
 	char config_dir[128]; /* CLUSTER_POD_DIR, CLUSTER_KEY_DIR for instance 0, or else its subdirectory NAME. */
 	char *configuration;  /* The validated contents of the node's domiciled.yaml. */
+	bool http_tls;	      /* `configuration` turns on TLS for the HTTP port. */
 	uint32_t key_count;
 	struct node_key *keys; /* The encryption keys in `configuration`, including the previous ones. */
 };
@@ -54,8 +55,9 @@ struct cluster_file {
 	struct cluster_file_node nodes[MAP_NODES_MAX];
 	struct policy_file policies;
 	enum signed_rules_setting signed_rules;
-	bool encryption;      /* Every node must encrypt its files. */
-	bool kubernetes;      /* The nodes are pods of the Helm chart. */
+	bool encryption;			 /* Every node must encrypt its files. */
+	bool kubernetes;			 /* The nodes are pods of the Helm chart. */
+	char namespace_prefix[CLUSTER_NAME_MAX]; /* With `kubernetes`: a region's namespace is PREFIX-REGION. */
 	uint32_t access_line; /* 0 if there is no access section; the cluster then keeps its rights. */
 	struct access_file access;
 	uint32_t credential_count;

@@ -19,6 +19,8 @@ join: []
 
 # Listen on IPv6 too. Set it if the pods have no IPv4 address.
 ipv6: false
+# The HTTP port has TLS. With `nodes`, `cluster prepare` sets this from the setting http.tls.
+httpTls: false
 # The Vault role of the pods' service account. With it, Vault's Agent injector supplies the token for `vault:` keys.
 vaultRole: ""
 # Value of the machines' topology.kubernetes.io/region label. Defaults to the last component of `place`.
@@ -63,6 +65,8 @@ monitoring:
 # Run the pod `ops`, which has domctl. With `nodes`, copy the administrator's files into it; they stay in memory.
 # Otherwise it has the administrator certificate in the Secret `ops`.
 ops: false
+# The volume claim of a removed node. `ops` mounts it at /mnt, so that you can copy its ledger.
+opsClaim: ""
 
 # For the nodes' pods.
 serviceAccountName: ""          # An existing account, such as one with a cloud role for backups.

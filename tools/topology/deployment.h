@@ -15,6 +15,8 @@
 #include "tools/pki/pki.h"
 
 #define DEPLOYMENT_USER "operator" /* The name in the certificates of DIR/certs. */
+#define DEPLOYMENT_WITHDRAWN                                                                                           \
+	".withdrawn" /* The suffix of a key file that an operator has set aside to lock a policy. */
 
 struct deployment {
 	const struct invocation *invocation;

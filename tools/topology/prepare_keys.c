@@ -72,6 +72,9 @@ bool prepare_keys_create(const struct deployment *deployment, const struct clust
 			continue;
 		const char *installed = strchr(node->keys[i].name, '/'), *name = strrchr(installed, '/') + 1;
 
+		snprintf(path, sizeof(path), "%s/%s" DEPLOYMENT_WITHDRAWN, dir, name);
+		if (deployment->file.kubernetes && access(path, F_OK) == 0)
+			continue;
 		snprintf(path, sizeof(path), "%s/%s", dir, name);
 		if (!configuration_mentions(dir, installed)) {
 			if (!deployment_create_secret(deployment, dir, name, why))

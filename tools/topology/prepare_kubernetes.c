@@ -6,17 +6,20 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "base/text.h"
 #include "tools/pki/provision.h"
 
 enum { SECRET_FILE_MAX = 256 << 10 }; /* A whole Secret holds 1 MiB. */
+enum { SECRET_TYPE_MAX = 64 };
 
 struct region_files {
 	const struct deployment *deployment;
 	uint32_t region;
 	const char *name;
 	char dir[PKI_PATH_MAX];
+	char type[SECRET_TYPE_MAX]; /* The line that gives the Secrets their type, or "". */
 	FILE *out;
 	struct text *why;
 };
@@ -24,8 +27,42 @@ struct region_files {
 static void begin_secret(const struct region_files *files, const char *prefix, const char *name)
 {
 	fprintf(files->out,
-		"---\napiVersion: v1\nkind: Secret\nmetadata: { name: \"%s%s\", namespace: \"domicile-%s\" }\ndata:\n",
-		prefix, name, files->name);
+		"---\napiVersion: v1\nkind: Secret\nmetadata: { name: \"%s%s\", namespace: \"%s-%s\" }\n%sdata:\n",
+		prefix, name, files->deployment->file.namespace_prefix, files->name, files->type);
+}
+
+static bool exists(const char *dir, const char *name, const char *suffix)
+{
+	char path[2 * PKI_PATH_MAX];
+
+	snprintf(path, sizeof(path), "%s/%s%s", dir, name, suffix);
+	return access(path, F_OK) == 0;
+}
+
+/* Kubernetes refuses to change a Secret's type. Each prepared directory has its own, so the Secrets of another
+ * directory, such as a drill's, cannot replace these keys. A directory from before 0.5.0 keeps the default type. */
+static bool choose_type(struct region_files *files)
+{
+	char path[PKI_PATH_MAX + 8], id[17] = "";
+	bool created;
+
+	if (!exists(files->dir, "id", "") && exists(files->dir, "token", ""))
+		return true;
+	if (!provision_secret(files->dir, "id", &created, files->why))
+		return false;
+	snprintf(path, sizeof(path), "%s/id", files->dir);
+	FILE *file = fopen(path, "re");
+	const bool found = file != NULL && fscanf(file, "%16[0-9A-Za-z]", id) == 1;
+
+	if (file != NULL)
+		fclose(file);
+	if (!found) {
+		text_add(files->why, path);
+		text_add(files->why, " is unreadable or damaged; restore it from your copy of the directory");
+		return false;
+	}
+	snprintf(files->type, sizeof(files->type), "type: domicile/prepared-%s\n", id);
+	return true;
 }
 
 /* Applying a Secret without one of its keys would take that key from the node, so a missing file is an error. */
@@ -69,7 +106,14 @@ static bool add_node_secret(const struct region_files *files, const struct clust
 
 		for (uint32_t j = 0; j < i; j++)
 			wanted &= strcmp(node->keys[i].name, node->keys[j].name) != 0;
-		ok = !wanted || add_file(files, dir, node->keys[i].name + prefix_size);
+		if (!wanted)
+			continue;
+		const char *name = node->keys[i].name + prefix_size;
+
+		if (!exists(dir, name, "") && exists(dir, name, DEPLOYMENT_WITHDRAWN))
+			deployment_progress(files->deployment, "%s/%s is withdrawn, so its Secret omits it", dir, name);
+		else
+			ok = add_file(files, dir, name);
 	}
 	return ok;
 }
@@ -78,7 +122,8 @@ static bool write_secrets(const struct region_files *files)
 {
 	const struct cluster_file *file = &files->deployment->file;
 
-	fprintf(files->out, "apiVersion: v1\nkind: Namespace\nmetadata: { name: \"domicile-%s\" }\n", files->name);
+	fprintf(files->out, "apiVersion: v1\nkind: Namespace\nmetadata: { name: \"%s-%s\" }\n", file->namespace_prefix,
+		files->name);
 	begin_secret(files, "", "http");
 	bool ok = add_file(files, files->dir, "token");
 
@@ -87,10 +132,31 @@ static bool write_secrets(const struct region_files *files)
 	return ok;
 }
 
+/* The chart's probes and scrape targets use one protocol for the whole region. */
+static bool write_http_tls(const struct region_files *files)
+{
+	const struct cluster_file *file = &files->deployment->file;
+	bool with = false, without = false;
+
+	for (const struct cluster_file_node *node = file->nodes; node < file->nodes + file->node_count; node++) {
+		with |= node->region == files->region && node->http_tls;
+		without |= node->region == files->region && !node->http_tls;
+	}
+	if (with && without) {
+		text_add(files->why, "on Kubernetes, set http.tls for all nodes or none of region ");
+		text_add(files->why, files->name);
+		return false;
+	}
+	fputs(with ? "httpTls: true\n" : "", files->out);
+	return true;
+}
+
 static bool write_values(const struct region_files *files)
 {
 	const struct cluster_file *file = &files->deployment->file;
 
+	if (!write_http_tls(files))
+		return false;
 	fprintf(files->out, "cluster: \"%s\"\nplace: \"%s\"\nsecrets: { crl: \"\" }\nnodes:\n", file->name,
 		file->topology.regions[files->region].site.place.text);
 	for (const struct cluster_file_node *node = file->nodes; node < file->nodes + file->node_count; node++) {
@@ -132,7 +198,7 @@ bool prepare_kubernetes(const struct deployment *deployment, uint32_t region, st
 	for (uint32_t i = 0; i < deployment->file.node_count; i++)
 		has_nodes |= deployment->file.nodes[i].region == region;
 	deployment_subdir(deployment, "kubernetes", files.name, files.dir);
-	return !has_nodes || (deployment_create_secret(deployment, files.dir, "token", why) &&
-				     write_file(&files, "secrets.yaml", write_secrets) &&
-				     write_file(&files, "values.yaml", write_values));
+	return !has_nodes || (choose_type(&files) && deployment_create_secret(deployment, files.dir, "token", why) &&
+				     write_file(&files, "values.yaml", write_values) &&
+				     write_file(&files, "secrets.yaml", write_secrets));
 }

@@ -23,6 +23,13 @@ sets:
 {{- end }}
 {{- end }}
 
+{{/* The nodes' DNS names, separated by spaces. They resolve whether or not a pod is ready. */}}
+{{- define "domicile.names" -}}
+{{- range $set := (include "domicile.sets" . | fromYaml).sets }}
+  {{- range $index := until (int $set.replicas) }} domicile-{{ $set.name }}-{{ $index }}.{{ include "domicile.domain" $ }}{{ end }}
+{{- end }}
+{{- end }}
+
 {{- define "domicile.anyAddress" -}}
 {{ if .Values.ipv6 }}[::]{{ else }}0.0.0.0{{ end }}
 {{- end }}

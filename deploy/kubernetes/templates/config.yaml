@@ -34,7 +34,7 @@ data:
   domiciled.yaml: |
     cluster: {{ quote .Values.cluster }}
     listen: "{{ include "domicile.anyAddress" . }}:7470"
-    http: { listen: "{{ include "domicile.anyAddress" . }}:7471", token: /etc/domicile/secrets/{{ $secrets.http }}/token }
+    http: { listen: "{{ include "domicile.anyAddress" . }}:7471", token: /etc/domicile/secrets/{{ $secrets.http }}/token{{ if .Values.httpTls }}, tls: node{{ end }} }
     data: /var/lib/domicile/data
     {{- with $secrets.crl }}
     crl: /etc/domicile/secrets/{{ . }}/crls.pem

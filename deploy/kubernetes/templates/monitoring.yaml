@@ -1,12 +1,14 @@
 {{- /* The targets are listed, not discovered: a pod that is deleted or cannot be scheduled would drop out of discovery,
 and DomicileNodeDown would stay silent. That alert selects job="domicile". */}}
 {{- $targets := list }}
-{{- range $set := (include "domicile.sets" . | fromYaml).sets }}
-  {{- range $index := until (int $set.replicas) }}
-    {{- $targets = append $targets (printf "domicile-%s-%d.%s:7471" $set.name $index (include "domicile.domain" $)) }}
-  {{- end }}
+{{- range include "domicile.names" . | trim | splitList " " }}
+  {{- $targets = append $targets (printf "%s:7471" .) }}
 {{- end }}
-{{- $groups := list (dict "targets" $targets "labels" (dict "job" "domicile")) }}
+{{- $labels := dict "job" "domicile" }}
+{{- if .Values.httpTls }}
+  {{- $_ := set $labels "__scheme__" "https" }}
+{{- end }}
+{{- $groups := list (dict "targets" $targets "labels" $labels) }}
 # A file for Prometheus's file_sd_configs.
 apiVersion: v1
 kind: ConfigMap
@@ -25,4 +27,8 @@ metadata:
   {{- end }}
 spec:
   staticConfigs: {{- toYaml $groups | nindent 4 }}
+  {{- if .Values.httpTls }}
+  # A node's certificate names its place, not its pod. A scrape sends no secret.
+  tlsConfig: { insecureSkipVerify: true }
+  {{- end }}
 {{- end }}

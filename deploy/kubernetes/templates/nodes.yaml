@@ -5,6 +5,7 @@
     {{- fail (printf "nodeSelector: the chart sets %s from place, regionLabel and zones" $label) }}
   {{- end }}
 {{- end }}
+{{- $scheme := ternary ", scheme: HTTPS" "" (.Values.httpTls | default false) }}
 {{- $annotations := deepCopy (.Values.podAnnotations | default dict) }}
 {{- with .Values.vaultRole }}
   {{- /* The Agent runs as the node's user, since only its user and group may read the token that it writes. */}}
@@ -65,11 +66,14 @@ spec:
       containers:
         - name: domiciled
           {{- include "domicile.container" . | nindent 10 }}
-          command: [domiciled, --config, /etc/domicile/{{ if .Values.nodes }}node/{{ end }}domiciled.yaml]
+          # Not `command`, which would replace the image's init process.
+          args: [domiciled, --config, /etc/domicile/{{ if .Values.nodes }}node/{{ end }}domiciled.yaml]
           env:
             # In a container, the host name is the pod's.
             - name: DOMICILED_HOST
               valueFrom: { fieldRef: { fieldPath: spec.nodeName } }
+            # Key and credential commands keep their state here.
+            - { name: HOME, value: /tmp }
             {{- if .Values.vaultRole }}
             - { name: DOMICILED_ENCRYPTION_VAULT_TOKEN_FILE, value: /vault/secrets/token }
             {{- end }}
@@ -101,16 +105,16 @@ spec:
           # The port opens after recovery from disk, which may take long. From then on, only a stalled event loop or disk
           # causes a restart; unreachable peers never do.
           startupProbe:
-            httpGet: { path: /livez, port: http }
+            httpGet: { path: /livez, port: http{{ $scheme }} }
             periodSeconds: 5
             failureThreshold: 720
           livenessProbe:
-            httpGet: { path: /livez, port: http }
+            httpGet: { path: /livez, port: http{{ $scheme }} }
             periodSeconds: 10
             timeoutSeconds: 5
           # The disruption budget counts ready pods, so one that is still behind must not be ready.
           readinessProbe:
-            httpGet: { path: "/readyz?caught_up", port: http }
+            httpGet: { path: "/readyz?caught_up", port: http{{ $scheme }} }
             periodSeconds: 2
             failureThreshold: 1
           resources: {{- toYaml .Values.resources | nindent 12 }}
@@ -126,7 +130,10 @@ spec:
             - { name: secret-{{ . }}, mountPath: /etc/domicile/secrets/{{ . }} }
             {{- end }}
             - { name: data, mountPath: /var/lib/domicile }
+            - { name: tmp, mountPath: /tmp }
       volumes:
+        - name: tmp
+          emptyDir: { medium: Memory, sizeLimit: 64Mi }
         {{- if .Values.vaultRole }}
         # The Agent logs in with this token. The node's container does not get it.
         - name: vault-login

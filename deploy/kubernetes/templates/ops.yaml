@@ -1,4 +1,7 @@
 {{- if .Values.ops }}
+{{- /* Not the Service `clients`, which lists no pod while none is ready. */}}
+{{- $names := include "domicile.names" . | trim | splitList " " }}
+{{- $seeds := slice $names 0 (min 8 (len $names)) }}
 # Runs domctl next to the nodes for up to 12 hours: kubectl exec ops -- domctl status
 apiVersion: v1
 kind: Pod
@@ -16,14 +19,21 @@ spec:
       command: [sleep, 12h]
       workingDir: /etc/domicile/ops
       env:
-        - { name: DOMCTL_ENDPOINT, value: "clients:7470" }
+        - { name: DOMCTL_ENDPOINT, value: "{{ join ":7470," $seeds }}:7470" }
         - { name: DOMCTL_CERTS, value: /etc/domicile/ops{{ if .Values.nodes }}/{{ .Values.cluster }}/certs{{ end }} }
       resources:
         requests: { cpu: 10m, memory: 32Mi }
         limits: { memory: 256Mi }
       volumeMounts:
         - { name: ops, mountPath: /etc/domicile/ops }
+        {{- if .Values.opsClaim }}
+        - { name: removed, mountPath: /mnt, readOnly: true }
+        {{- end }}
   volumes:
+    {{- with .Values.opsClaim }}
+    - name: removed
+      persistentVolumeClaim: { claimName: {{ quote . }}, readOnly: true }
+    {{- end }}
     - name: ops
       {{- if .Values.nodes }}
       emptyDir: { medium: Memory, sizeLimit: 64Mi }

@@ -374,6 +374,11 @@ static void derives_the_addresses_of_pods(void **state)
 	assert_string_equal(config.advertise.at[0].address, "far:7470");
 	assert_string_equal(config.encryption.key, "file:/etc/domicile/node/node-encryption.key");
 	cluster_file_free(&file);
+	assert_true(parse(HEAD " n1: { region: ie, zone: a }\nkubernetes: { namespace_prefix: drill }\n"));
+	assert_string_equal(file.nodes[0].address, "domicile-node-n1-0.domicile.drill-ie.svc.cluster.local:7470");
+	cluster_file_free(&file);
+	assert_false(parse(HEAD " n1: { region: ie, zone: a }\nkubernetes: { namespace_prefix: a.b }\n"));
+	assert_false(parse(HEAD " n1: { region: ie, zone: a }\nkubernetes: {}\n"));
 	assert_false(parse(HEAD " n1: { region: ie, zone: a, count: 2 }\nkubernetes: true\n"));
 	assert_false(parse(HEAD " n1: { region: ie, zone: a }\n"));
 }
