@@ -74,6 +74,7 @@ struct server_config {
 	/* These four and autopilot.split_size are 0 for `auto`, until config_fit_machine() sets them. */
 	uint32_t reactors, engine_threads;
 	uint64_t cache_size, memory_size; /* bytes */
+	uint64_t host_memory;		  /* The machine's bytes. No setting; config_fit_machine() sets it. */
 	uint64_t journal_segment_size;
 	uint64_t lease_us, heartbeat_us;
 	struct service_settings services;

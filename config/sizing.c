@@ -73,4 +73,5 @@ void config_fit_machine(struct server_config *config, const struct machine *mach
 	if (config->reactors == 0)
 		config->reactors = sizes.reactors;
 	config->engine_threads = sizes.engine_threads;
+	config->host_memory = machine->physical_memory;
 }

@@ -9,6 +9,7 @@ struct machine {
 	uint64_t memory; /* Bytes that the process may use: the machine's, or its cgroup's limit. */
 	uint32_t cores;	 /* At least 1. */
 	char host[HOST_TEXT_MAX];
+	uint64_t physical_memory; /* Bytes, whatever the cgroups allow. */
 };
 
 /* Settings that were given explicitly stay as they are. */

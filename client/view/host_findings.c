@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "client/view/json.h"
 #include "policy/autopilot/replace.h"
 #include "policy/map/host.h"
 
@@ -84,11 +85,48 @@ static void advise_policy(const struct replacer *replacer, const struct crowding
 		fix, items);
 }
 
-void host_findings_advise(const struct cluster_map *map, json_t *items)
+static uint64_t reported(const struct statuses *statuses, const struct map_node *node, const char *field)
+{
+	const struct node_status *status = statuses_node(statuses, node->id);
+
+	return status == NULL ? 0 : field_u64(status->json, field);
+}
+
+/* Only the first node of a host that reports the host's memory gets the finding. */
+static void advise_memory(
+	const struct cluster_map *map, const struct statuses *statuses, const struct map_node *node, json_t *items)
+{
+	const uint64_t available = reported(statuses, node, "host_memory");
+	uint64_t wanted = 0;
+	unsigned count = 0;
+
+	for (const struct map_node *other = map->nodes; other < map->nodes + map->node_count; other++) {
+		if (reported(statuses, other, "host_memory") == 0 || !host_shared(host_id(node), host_id(other)))
+			continue;
+		if (other < node)
+			return;
+		wanted += reported(statuses, other, "memory_bound");
+		count++;
+	}
+	if (available == 0 || wanted <= available)
+		return;
+	json_t *what = json_sprintf("%u node%s on host %s in %s may use %llu MiB of its %llu MiB", count,
+		count == 1 ? "" : "s", node->host, map->regions[node->region].name, (unsigned long long)(wanted >> 20),
+		(unsigned long long)(available >> 20));
+
+	json_array_append_new(
+		items, json_pack("{sssossss}", "urgency", "soon", "what", what, "why",
+			       "under load, the kernel may kill a node for lack of memory", "do",
+			       "set `host_nodes`, or lower `cache` and `memory`, and restart the nodes one at a time"));
+}
+
+void host_findings_advise(const struct cluster_map *map, const struct statuses *statuses, json_t *items)
 {
 	const struct map_node *voter = crowded_voter(map);
 	struct crowding crowding = { 0 };
 
+	for (uint32_t i = 0; i < map->node_count; i++)
+		advise_memory(map, statuses, &map->nodes[i], items);
 	if (voter != NULL)
 		add_finding(map, voter, json_string("meta has several voters"),
 			"add a machine to that region" OR_RENAME, items);

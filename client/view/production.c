@@ -359,6 +359,26 @@ static void check_nodes(const struct cluster_map *map, const struct statuses *st
 	}
 }
 
+/* Only a warning, because a cluster that passed the checks of an earlier release must still pass. */
+static void advise_http(const struct cluster_map *map, const struct statuses *statuses, json_t *items)
+{
+	char label[PLACE_TEXT_MAX];
+	unsigned count = 0;
+
+	for (uint32_t i = 0; i < statuses->count; i++)
+		if (json_is_true(json_object_get(statuses->at[i].json, "http_exposed")) && count++ == 0)
+			node_label(map, statuses->at[i].node, label);
+	if (count == 0)
+		return;
+	json_t *what =
+		json_sprintf("the HTTP port has no TLS on %u node%s, such as %s", count, count == 1 ? "" : "s", label);
+
+	json_array_append_new(
+		items, json_pack("{sssossss}", "urgency", "soon", "what", what, "why",
+			       "the console's password, tokens and values cross the network in plain text", "do",
+			       "set `http: { tls: node }` in the settings, and restart the nodes one at a time"));
+}
+
 void production_advise(const struct cluster_map *map, const struct statuses *statuses, uint64_t now_us, json_t *items)
 {
 	enum backup_need needs[MAP_POLICIES_MAX];
@@ -372,6 +392,7 @@ void production_advise(const struct cluster_map *map, const struct statuses *sta
 	check_backups(map, now_us, items);
 	check_bindings(map, items);
 	check_policies(map, needs, now_us, items);
+	advise_http(map, statuses, items);
 }
 
 /* --- the result ----------------------------------------------------------------------------------------------- */

@@ -111,6 +111,8 @@ struct node_options {
 	char host[HOST_TEXT_MAX];				/* "" if the node reports none. */
 	uint32_t engine_threads;				/* For flushes; 0: the default. */
 	uint64_t cache_size, journal_segment_size, memory_size; /* bytes */
+	uint64_t host_memory;					/* Bytes of the machine, for the status; 0: unknown. */
+	bool http_exposed; /* The HTTP port is open to the network without TLS, for the status. */
 	uint64_t support_us, heartbeat_us;
 	uint32_t drift_ppm;
 	struct service_settings settings;

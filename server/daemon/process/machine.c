@@ -13,19 +13,25 @@
 
 enum { LINE_SIZE = 64, HOSTNAME_SIZE = 256 };
 
-/* The first line, without its end. "" if the file cannot be read. */
-static char *read_line(const char *dir, const char *name, char line[LINE_SIZE])
+/* The rest of the first line that starts with `prefix`, without its end. "" if there is none. */
+static char *read_field(const char *dir, const char *name, const char *prefix, char line[LINE_SIZE])
 {
 	char path[PATH_MAX];
 	const int size = snprintf(path, sizeof(path), "%s/%s", dir, name);
 	FILE *file = size < (int)sizeof(path) ? fopen(path, "re") : NULL;
+	bool found = false;
 
-	if (file == NULL || fgets(line, LINE_SIZE, file) == NULL)
-		line[0] = '\0';
+	while (file != NULL && !found && fgets(line, LINE_SIZE, file) != NULL)
+		found = strncmp(line, prefix, strlen(prefix)) == 0;
 	if (file != NULL)
 		fclose(file);
-	line[strcspn(line, "\n")] = '\0';
-	return line;
+	line[found ? strcspn(line, "\n") : 0] = '\0';
+	return found ? line + strlen(prefix) : line;
+}
+
+static char *read_line(const char *dir, const char *name, char line[LINE_SIZE])
+{
+	return read_field(dir, name, "", line);
 }
 
 /* "max" and "-1", which mean no limit, are not numbers. */
@@ -56,6 +62,8 @@ static void apply_limits(struct machine *machine, const char *dir)
 	limit_memory(machine, read_line(dir, "memory.max", line));
 	limit_memory(machine, read_line(dir, "memory.high", line));
 	limit_memory(machine, read_line(dir, "memory.limit_in_bytes", line));
+	/* In version 1, only this shows the limit of an ancestor that the container cannot see. */
+	limit_memory(machine, read_field(dir, "memory.stat", "hierarchical_memory_limit ", line));
 	limit_cores(machine, read_line(dir, "cpu.cfs_quota_us", line), read_line(dir, "cpu.cfs_period_us", period));
 	char *space = strchr(read_line(dir, "cpu.max", line), ' ');
 
@@ -122,6 +130,7 @@ struct machine machine_probe(const char *root)
 	const long cores = sched_getaffinity(0, sizeof(allowed), &allowed) == 0 ? CPU_COUNT(&allowed)
 										: sysconf(_SC_NPROCESSORS_ONLN);
 
+	machine.physical_memory = machine.memory;
 	machine.cores = cores > 0 ? (uint32_t)cores : 1;
 	apply_cgroups(&machine, root);
 	find_host(&machine, root);

@@ -508,6 +508,9 @@ static bool open_node(struct server *server, struct server_failure *failure)
 		.cache_size = config->cache_size,
 		.journal_segment_size = config->journal_segment_size,
 		.memory_size = config->memory_size,
+		.host_memory = config->host_memory,
+		.http_exposed = config->http_listen[0] && !config->http_tls[0] &&
+				!config_listens_here_only(config->http_listen),
 		.support_us = config->lease_us,
 		.heartbeat_us = config->heartbeat_us,
 		.drift_ppm = DRIFT_PPM,

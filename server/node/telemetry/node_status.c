@@ -329,6 +329,13 @@ static void status_progress(const struct node *node, struct json_writer *json)
 	feeds_json(node, json);
 }
 
+static void status_settings(const struct node *node, struct json_writer *json)
+{
+	json_write_u64(json, "memory_bound", node->options.cache_size + node->options.memory_size);
+	json_write_u64(json, "host_memory", node->options.host_memory);
+	json_write_bool(json, "http_exposed", node->options.http_exposed);
+}
+
 enum status_reader { STATUS_FOR_CLIENT, STATUS_FOR_OPERATOR, STATUS_FOR_VIEWER };
 
 static bool has_room_for_replica(const struct text *text)
@@ -409,8 +416,10 @@ static struct buffer *status_make(const struct node *node, enum status_reader re
 	erasure_json(node, json);
 	status_old_authorities(node, json);
 	status_certificate(node, json);
-	if (slow)
+	if (slow) {
 		status_signer(node, json);
+		status_settings(node, json);
+	}
 	status_disk(node, json);
 	damage_json(node, json);
 	json_write_u64(json, "old_clients", node->io.old_clients == NULL ? 0 : node->io.old_clients(node->io.arg));

@@ -77,6 +77,8 @@ static void a_version_1_container_sees_its_cgroup_as_the_root(void **state)
 	put("sys/fs/cgroup/cpu,cpuacct/cpu.cfs_period_us", "100000\n");
 	assert_int_equal(machine_probe(created[0]).memory, 100 * MIB);
 	assert_int_equal(machine_probe(created[0]).cores, 1);
+	put("sys/fs/cgroup/memory/memory.stat", "rss 1\nhierarchical_memory_limit 52428800\ntotal_rss 1\n");
+	assert_int_equal(machine_probe(created[0]).memory, 50 * MIB);
 }
 
 static void absent_and_malformed_limits_change_nothing(void **state)

@@ -122,6 +122,18 @@ static void report_encryption(const char *name, json_t *value)
 	set(json_object_get(statuses.at[0].json, "encryption"), name, value);
 }
 
+static void test_plain_http_is_only_a_warning(void **state)
+{
+	json_t *items = json_array();
+
+	(void)state;
+	report("http_exposed", json_true());
+	production_advise(&map, &statuses, NOW_US, items);
+	assert_non_null(strstr(field_text(json_array_get(items, 0), "what"), "no TLS on 1 node"));
+	assert_int_equal(production_obstacles(items), 0);
+	json_decref(items);
+}
+
 static void test_protections_of_the_cluster(void **state)
 {
 	(void)state;
@@ -247,6 +259,7 @@ int main(void)
 		TEST(test_a_policy_without_limits_needs_no_owner_or_log),
 		TEST(test_an_unused_policy_needs_no_protection),
 		TEST(test_nodes),
+		TEST(test_plain_http_is_only_a_warning),
 		TEST(test_backups),
 		TEST(test_settings_that_are_hardly_meant),
 		TEST(test_expiry),
