@@ -288,6 +288,7 @@ struct dom_call {
 	bool skips_unreadable; /* See client_embed_scan_readable(). */
 	bool releases_alias;   /* As in struct coordinator_spec. */
 	bool reads_once;       /* Likewise. */
+	bool under_lock;       /* Likewise. */
 	bool only_locks;       /* As in struct operation_spec. */
 	bool is_snapshot;      /* See dom_call_is_snapshot(). */
 	bool home_required;    /* `home` is options.require_home. */

@@ -328,6 +328,10 @@ DOM_API dom_bytes dom_call_condition(const dom_call *call);
 DOM_API void dom_txn_expect_range(dom_txn *txn, dom_bytes condition);
 /* Deletes a prefix or range: expects what a finished dom_txn_scan has read, and deletes each of its rows. */
 DOM_API void dom_txn_delete_scanned(dom_txn *txn, const dom_call *scan);
+/* After dom_txn_check has failed for a transaction with ranges: reads all that it expects again, as of one instant,
+ * while writers wait. There is one row for each expected key, in order. Then, for each condition that was not empty,
+ * come the rows of its scan, and a row with an empty key whose value is the new condition. Frees the transaction. */
+DOM_MUST dom_call *dom_txn_snapshot(dom_txn *txn, const dom_options *options);
 /* Of dom_get_many, dom_txn_read and dom_txn_scan: all rows are of one instant. A transaction that consists of that one
  * read needs no check. */
 DOM_API bool dom_call_is_snapshot(const dom_call *call);

@@ -96,6 +96,7 @@ static void step_codec(struct codec codec, struct txn_step *step)
 		codec_u64(codec, &step->first_us);
 		codec_bytes(codec, &step->list, (size_t)TXN_SHARDS_MAX * TXN_PARTICIPANT_SIZE);
 		CODEC_CHECK(codec, participants_valid(step->list, step->piece));
+		codec_tail_flag(codec, &step->under_lock);
 	} else if (step->kind == TXN_STEP_LOCK) {
 		codec_u64(codec, &step->start_us);
 	} else if (step->kind == TXN_STEP_COMMIT) {

@@ -15,8 +15,9 @@ enum txn_step_kind {
 	 *   TXN_ABORTED  The piece can never be prepared. The reply's version shows the shard's clock.
 	 * Any other refusal is final only if no earlier attempt may have been proposed. */
 	TXN_STEP_PREPARE = 1,
-	/* For a consistent read. Takes shared locks on the keys of EXPECT parts, whatever their versions and also
-	 * behind other transactions' intents. Never commits; TXN_STEP_ABORT releases it. Answers OK or TXN_ABORTED. */
+	/* For a consistent read. Takes shared locks on the keys and ranges of EXPECT parts, whatever their versions and
+	 * also behind other transactions' intents. Never commits; TXN_STEP_ABORT releases it. Answers OK or
+	 * TXN_ABORTED. */
 	TXN_STEP_LOCK,
 	/* Resolve one piece. A client sends one EXPECT part with any key of the piece, for routing. Both are
 	 * idempotent. The answer is OK; its version is 0 unless this very request found the piece still held, and
@@ -62,6 +63,9 @@ struct txn_step {
 	uint64_t first_us; /* PREPARE: `start_us` of the first attempt. In a conflict the older transaction waits. */
 	uint64_t version;  /* COMMIT: the highest version at which a piece was prepared. */
 	struct bytes list; /* PREPARE: every struct txn_participant, by rising shard ID. The same in all pieces. */
+	/* PREPARE without writes (level 5): it checks what was read under a LOCK, and passes the writers behind that.
+	 */
+	bool under_lock;
 };
 
 void txn_step_encode(const struct txn_step *step, struct packer *packer);

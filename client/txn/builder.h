@@ -8,6 +8,7 @@
 struct dom_txn {
 	struct dom_client *client;
 	struct packer parts; /* Owns its data. */
+	struct packer scans; /* The requests of the ranges in `parts` (client/txn/scan.h). Owns its data. */
 	struct txn_sum sum;
 	struct txn_sum entry;	      /* The same as `sum` until that exceeds one log entry. */
 	struct key_absence *absences; /* For the first parts, which `sum` leaves out. */

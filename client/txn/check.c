@@ -1,6 +1,8 @@
 /* dom_txn_check(): whether a transaction's conditions all held at one instant. It is a composite, whose child 0 tries
  * with read access. If that is refused, child 1 commits the conditions, which a writer may do. The dom_* function runs
  * on any thread, and the rest on the loop. See docs/internals/transactions.md. */
+#include "client/txn/check.h"
+
 #include <stdlib.h>
 
 #include "client/composite.h"
@@ -29,13 +31,34 @@ static const char *place_of(const struct dom_call *call)
 	return call->written_for != NULL ? call->written_for->text : NULL;
 }
 
+dom_options txn_check_read_options(const struct dom_call *call)
+{
+	dom_options options = options_of(call);
+
+	options.read_for = place_of(call);
+	return options;
+}
+
+struct dom_call *txn_check_child(const struct dom_call *call, dom_txn *txn)
+{
+	dom_options options = options_of(call);
+
+	options.written_for = place_of(call);
+	struct dom_call *commit = txn_builder_finish(txn, &options);
+	if (commit == NULL)
+		return NULL;
+	commit->only_locks = true;
+	commit->trace = call->trace;
+	return commit;
+}
+
 /* A version was current before the check began, and is never reused. If a read still finds it, it was therefore current
  * at that beginning, so one round is enough. An absent key could have come and gone, which takes two. */
 static dom_call *start_read(const struct dom_call *call, uint32_t count)
 {
 	dom_bytes *keys = calloc(count, sizeof(*keys));
 	unsigned flags = GET_MANY_VERSIONS | GET_MANY_ONCE;
-	dom_options options = options_of(call);
+	const dom_options options = txn_check_read_options(call);
 	struct unpacker parts;
 	struct txn_part part;
 
@@ -47,7 +70,6 @@ static dom_call *start_read(const struct dom_call *call, uint32_t count)
 		if (part.version == 0)
 			flags = GET_MANY_VERSIONS;
 	}
-	options.read_for = place_of(call);
 	dom_call *read = count == 1 && !map_feature(router_map(call->client->router), FEATURE_TRANSACTIONS)
 				 ? dom_get(call->client, keys[0], &options)
 				 : get_many_start(call->client, keys, count, &options, flags);
@@ -58,7 +80,6 @@ static dom_call *start_read(const struct dom_call *call, uint32_t count)
 static dom_call *start_commit(const struct dom_call *call, bool only_locks)
 {
 	dom_txn *txn = dom_txn_new(call->client);
-	dom_options options = options_of(call);
 	struct unpacker parts;
 	struct txn_part part;
 
@@ -66,16 +87,14 @@ static dom_call *start_commit(const struct dom_call *call, bool only_locks)
 		return NULL;
 	for (unpack_init(&parts, call->value); txn_part_next(&parts, &part);)
 		txn_builder_append(txn, &part);
-	options.written_for = place_of(call);
-	struct dom_call *commit = txn_builder_finish(txn, &options);
+	struct dom_call *commit = txn_check_child(call, txn);
 	if (commit == NULL)
 		return NULL;
 	commit->only_locks = only_locks;
-	commit->trace = call->trace;
 	return call_submit(commit);
 }
 
-static void end_like(struct dom_call *call, const struct dom_call *child)
+void txn_check_end_like(struct dom_call *call, const struct dom_call *child)
 {
 	if (child->status == DOM_UNKNOWN_OUTCOME)
 		call_end(call, STATUS_TIMED_OUT, "a shard did not answer until the timeout");
@@ -118,7 +137,7 @@ static void reader_ended(struct dom_call *call, const struct dom_call *child)
 	else if (status == DOM_ACCESS_DENIED || status == DOM_RESIDENCY_REFUSED || lacks_level)
 		(void)!composite_adopt(call, AS_WRITER, start_commit(call, false));
 	else
-		end_like(call, child);
+		txn_check_end_like(call, child);
 }
 
 static void check_step(struct dom_call *call)
@@ -133,8 +152,9 @@ static void check_step(struct dom_call *call)
 	else if (writer == NULL && reader->done)
 		reader_ended(call, reader);
 	else if (writer != NULL && writer->done) /* If both are refused, the reader's is the right to ask for. */
-		end_like(call, writer->status == DOM_ACCESS_DENIED || writer->status == DOM_RESIDENCY_REFUSED ? reader
-													      : writer);
+		txn_check_end_like(call, writer->status == DOM_ACCESS_DENIED || writer->status == DOM_RESIDENCY_REFUSED
+						 ? reader
+						 : writer);
 }
 
 dom_call *dom_txn_check(dom_txn *txn, const dom_options *options)

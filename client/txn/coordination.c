@@ -20,7 +20,8 @@ struct piece_run {
 };
 
 struct coordination {
-	struct dom_call *caller; /* A reference, because the coordinator borrows its keys and options. */
+	struct dom_call *caller;   /* A reference, because the coordinator borrows its keys and options. */
+	struct dom_call *internal; /* Owns this. */
 	struct coordinator *coordinator;
 	struct list runs;
 	struct part values; /* Only its pages are used, for the values that a read has found. */
@@ -56,7 +57,7 @@ static void report(struct dom_call *call)
 	caller->refused_by_node = call->refused_by_node;
 	caller->refused_policy = outcome->policy;
 	if (outcome->status == STATUS_OK && caller->operation == OPERATION_GET_MANY) {
-		caller->row_count = caller->part_count;
+		caller->row_count = caller->only_locks ? 0 : caller->part_count;
 		caller->is_snapshot = outcome->is_snapshot;
 		caller->pages = coordination->values.pages;
 		coordination->values.pages = NULL;
@@ -150,6 +151,7 @@ static void coordination_stop(struct dom_call *call)
 		run_abandon(&LIST_ENTRY(link, struct piece_run, link)->run);
 	}
 	coordinator_abandon(coordination->coordinator);
+	coordination->caller->state = NULL;
 }
 
 static void coordination_release(struct dom_call *call)
@@ -228,17 +230,18 @@ static void coordination_start(struct dom_call *call, uint64_t deadline_ns)
 		.index_rows = (struct index_row *)coordination->memory,
 		.index_capacity = index_rows,
 		.reads_once = call->reads_once,
+		.under_lock = call->under_lock,
 		.releases_alias = call->releases_alias,
 		.keep = reads ? keep_row : NULL,
 		.arg = coordination,
 		.absences = call->absences,
 		.absence_count = call->absence_count };
-	*coordination = (struct coordination){ .caller = call };
+	*coordination = (struct coordination){ .caller = call, .internal = internal };
 	call_ref(call);
 	list_init(&coordination->runs);
 	coordination->coordinator = coordinator_init(
 		spec.index_rows + index_rows, &spec, client->services.txn, client_now(), clock_wall_us());
-	call->state = coordination->coordinator;
+	call->state = coordination;
 	internal->state = coordination;
 	actor_copy(&internal->actor, &call->actor);
 	list_push_back(&client->calls, &internal->link);
@@ -254,11 +257,23 @@ static void caller_start(struct dom_call *call)
 /* The coordinator goes on without the call, to release its locks. */
 static void caller_cancel(struct dom_call *call)
 {
-	if (call->state)
-		coordinator_cancel(call->state);
+	const struct coordination *coordination = call->state;
+
+	if (coordination)
+		coordinator_cancel(coordination->coordinator);
 }
 
-/* Once the call has started, its `state` is the coordinator, which the internal call owns. */
+void coordination_unlock(struct dom_call *call)
+{
+	const struct coordination *coordination = call->state;
+
+	dom_call_cancel(call);
+	caller_cancel(call);
+	if (coordination)
+		run_timer(&coordination->internal->run, client_now());
+}
+
+/* While the internal call runs, the `state` of this one is its coordination. */
 const struct call_kind call_kind_coordinated = { .start = caller_start, .cancel = caller_cancel, .coordinated = true };
 
 /* For a single-shard transaction that is about to end as INVALID. True: its keys may only be apart, and the call has

@@ -12,4 +12,7 @@ extern const struct call_kind call_kind_coordinated;
 /* For a transaction that starts as one write. If its keys turn out to be apart, it becomes a coordinated call. */
 extern const struct call_kind call_kind_one_entry;
 
+/* Releases the locks of a coordinated GET_MANY with `only_locks`, whether or not it has ended. */
+void coordination_unlock(struct dom_call *call);
+
 #endif

@@ -1,9 +1,12 @@
 /* dom_txn_scan(): reads a range page by page, lays the transaction's own writes over it, and makes one condition of
  * each page (wire/txn_range.h). The dom_* functions run on any thread, and the rest on the loop. */
+#include "client/txn/scan.h"
+
 #include <stdlib.h>
 
 #include "base/array.h"
 #include "base/buffer.h"
+#include "base/codec.h"
 #include "base/number.h"
 #include "client/client_internal.h"
 #include "client/scan/listing.h"
@@ -69,6 +72,58 @@ static struct txn_range range_left(const struct dom_call *call)
 	return (struct txn_range){
 		.prefix = call->key, .start = bound_bytes(&scan->start), .end = bound_bytes(&scan->end)
 	};
+}
+
+static bool append_part(struct packer *parts, const struct txn_part *part)
+{
+	if (!ARRAY_RESERVE(
+		    parts->data, parts->capacity, parts->size, TXN_PART_HEAD_MAX + part->key.size + part->value.size))
+		return false;
+	txn_part_pack(part, parts);
+	return true;
+}
+
+/* --- the request, for a snapshot ---------------------------------------------------------------------------- */
+
+struct scan_request {
+	uint32_t limit, flags; /* As in dom_range. */
+	struct bytes start, end;
+};
+
+static void request_codec(struct codec codec, struct scan_request *request)
+{
+	codec_u32(codec, &request->limit);
+	codec_u32(codec, &request->flags);
+	codec_bytes(codec, &request->start, TXN_RANGE_BOUND_MAX);
+	codec_bytes(codec, &request->end, TXN_RANGE_BOUND_MAX);
+}
+
+static bool add_request(struct txn_scan *scan, const struct txn_range *wanted, const dom_range *range)
+{
+	struct scan_request request = { range->limit, range->flags, wanted->start, wanted->end };
+	uint8_t value[4 + TXN_RANGE_VALUE_MAX];
+	struct packer packer;
+
+	pack_init(&packer, value, sizeof(value));
+	request_codec(codec_writer(&packer), &request);
+	return append_part(&scan->conditions,
+		&(struct txn_part){ .kind = TXN_SCAN_REQUEST, .key = wanted->prefix, .value = pack_result(&packer) });
+}
+
+bool txn_scan_request_of(const struct txn_part *part, dom_range *range)
+{
+	struct scan_request request = { 0 };
+	struct unpacker unpacker;
+
+	unpack_init(&unpacker, part->value);
+	request_codec(codec_reader(&unpacker), &request);
+	*range = (dom_range){ .size = sizeof(*range),
+		.prefix = { part->key.data, part->key.size },
+		.start = { request.start.data, request.start.size },
+		.end = { request.end.data, request.end.size },
+		.limit = request.limit,
+		.flags = request.flags };
+	return part->kind == TXN_SCAN_REQUEST && unpack_end(&unpacker);
 }
 
 /* --- one page ----------------------------------------------------------------------------------------------- */
@@ -154,13 +209,8 @@ static bool add_condition(struct txn_scan *scan, const struct txn_range *range)
 {
 	uint8_t value[TXN_RANGE_VALUE_MAX];
 	const struct txn_part part = txn_range_part(range, value);
-	struct packer *conditions = &scan->conditions;
 
-	if (!ARRAY_RESERVE(conditions->data, conditions->capacity, conditions->size,
-		    TXN_PART_HEAD_MAX + part.key.size + part.value.size))
-		return false;
-	txn_part_pack(&part, conditions);
-	return true;
+	return append_part(&scan->conditions, &part);
 }
 
 /* A page's condition ends at the last key that was taken, unless the range has ended. The rest is left to read. */
@@ -387,7 +437,7 @@ static bool attach_scan(struct dom_call *call, const dom_txn *txn, const dom_ran
 		clamp_bounds(scan, call->key, bytes_of(range->start.data, range->start.size),
 			bytes_of(range->end.data, range->end.size));
 	const struct txn_range wanted = range_left(call);
-	return copy_writes(scan, txn, &wanted);
+	return (scan->is_empty || add_request(scan, &wanted, range)) && copy_writes(scan, txn, &wanted);
 }
 
 dom_call *dom_txn_scan(const dom_txn *txn, const dom_range *range, const dom_options *options)
@@ -431,12 +481,15 @@ void dom_txn_expect_range(dom_txn *txn, dom_bytes condition)
 	struct unpacker parts;
 	struct txn_range range;
 	struct txn_part part;
+	dom_range request;
 
 	for (unpack_init(&parts, bytes_of(condition.data, condition.size)); txn_part_next(&parts, &part);) {
 		if (part.is_range && txn_range_of(&part, &range))
 			client_txn_add(txn, &part);
-		else
+		else if (!txn_scan_request_of(&part, &request))
 			parts.bad = true;
+		else if (txn->status == DOM_OK && !append_part(&txn->scans, &part))
+			txn_builder_refuse(txn, DOM_NO_MEMORY, "out of memory for the transaction");
 	}
 	if (parts.bad && txn->status == DOM_OK)
 		txn_builder_refuse(txn, DOM_INVALID, "the condition is not one that dom_call_condition gave");

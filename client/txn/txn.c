@@ -27,6 +27,7 @@ void dom_txn_free(dom_txn *txn)
 		return;
 	free(txn->absences);
 	free(txn->parts.data);
+	free(txn->scans.data);
 	client_unref(txn->client);
 	free(txn);
 }

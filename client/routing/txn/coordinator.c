@@ -378,6 +378,10 @@ struct coordinator_action coordinator_next(struct coordinator *coordinator, uint
 			return (struct coordinator_action){ .kind = COORDINATOR_OUTCOME };
 		} else if (coordinator->open > 0) {
 			return wait_until(coordinator->failed && !coordinator->decided ? deadline_ns : UINT64_MAX);
+		} else if (coordinator->phase == PHASE_HOLDING && !coordinator->failed) {
+			if (!coordinator->cancelled && now_ns < deadline_ns)
+				return wait_until(deadline_ns);
+			coordinator_fail_attempt(coordinator, ""); /* Releases the locks. */
 		} else if (coordinator->decided) {
 			return (struct coordinator_action){ .kind = COORDINATOR_DONE };
 		} else if (coordinator->failed) {

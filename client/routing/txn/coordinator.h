@@ -55,6 +55,8 @@ struct index_row {
 struct coordinator_spec {
 	/* `operation` is TXN or GET_MANY, and `value` has the parts (wire/txn.h), without the limits of one log entry.
 	 * With `only_locks`, a TXN writes nothing and needs only read access. With `limit` 1, a GET_MANY has no values.
+	 * With `only_locks`, a GET_MANY reads nothing and may have ranges. It tries once to lock its parts, and keeps
+	 * the locks after its outcome, until it is cancelled.
 	 * Also used: life_us, expires_us, guard, written_for, home, home_required, deadline_ns, resend_margin_ns and
 	 * trace. Borrowed until DONE. */
 	struct operation_spec request;
@@ -73,6 +75,7 @@ struct coordinator_spec {
 	struct index_row *index_rows;
 	uint32_t index_capacity;
 	bool reads_once;     /* GET_MANY: there is no second round, so the rows may be of different instants. */
+	bool under_lock;     /* TXN: as in struct txn_step. */
 	bool releases_alias; /* TXN: it ends with NOT_FOUND if the alias that it deletes is not that subject's. */
 };
 

@@ -68,6 +68,7 @@ enum coordinator_phase {
 	PHASE_LOCKING,
 	PHASE_READING,
 	PHASE_CHECKING,
+	PHASE_HOLDING, /* Keeps its locks for the caller. */
 };
 
 struct coordinator {

@@ -307,7 +307,7 @@ static void pack_parts(const struct coordinator *coordinator, const struct piece
 		pack_entry_key(members, piece, packer);
 	else if (piece->step == PIECE_COMMIT || piece->step == PIECE_ABORT)
 		pack_key(members->part.key, packer);
-	else if (coordinator_reads(coordinator) || piece->step == PIECE_READ)
+	else if (piece->step == PIECE_READ || (coordinator_reads(coordinator) && !coordinator->spec.request.only_locks))
 		for (uint32_t i = piece->rows_read; i < piece->count; i++)
 			pack_key(members[i].part.key, packer);
 	else
@@ -323,6 +323,7 @@ static void pack_step(const struct coordinator *coordinator, const struct piece 
 		step.kind = TXN_STEP_PREPARE;
 		step.start_us = coordinator->start_us;
 		step.first_us = coordinator->first_us;
+		step.under_lock = coordinator->spec.under_lock;
 		step.list = bytes_of(coordinator->list, (size_t)coordinator->participant_count * TXN_PARTICIPANT_SIZE);
 	} else if (piece->step == PIECE_LOCK) {
 		step.kind = TXN_STEP_LOCK;

@@ -19,7 +19,7 @@ void snapshot_begin(struct coordinator *coordinator)
 	coordinator->snapshot = coordinator->piece_count <= 1;
 	if (coordinator->spec.absence_count > 0)
 		coordinator_queue_all(coordinator, PHASE_READING_ABSENT, PIECE_READ);
-	else if (coordinator->attempts > ATTEMPTS_WITHOUT_LOCKS)
+	else if (coordinator->attempts > ATTEMPTS_WITHOUT_LOCKS || coordinator->spec.request.only_locks)
 		coordinator_queue_all(coordinator, PHASE_LOCKING, PIECE_LOCK);
 	else
 		coordinator_queue_all(coordinator, PHASE_READING, PIECE_READ);
@@ -33,6 +33,11 @@ static void finish(struct coordinator *coordinator, enum status status, const ch
 
 void snapshot_advance(struct coordinator *coordinator)
 {
+	if (coordinator->spec.request.only_locks) {
+		coordinator->phase = PHASE_HOLDING;
+		coordinator_decide(coordinator, STATUS_OK, "");
+		return;
+	}
 	coordinator->outcome.is_snapshot = coordinator->snapshot || coordinator->phase == PHASE_CHECKING;
 	if (coordinator->phase == PHASE_LOCKING)
 		coordinator_queue_all(coordinator, PHASE_READING, PIECE_READ);

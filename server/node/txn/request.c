@@ -54,7 +54,7 @@ static enum status check_level_5_part(
 
 	if (!map_feature(map, part->is_range ? FEATURE_TXN_RANGES : FEATURE_TXN_ADD))
 		return refuse(why, map->epoch < ask->map_epoch ? STATUS_BUSY : STATUS_INVALID, txn_needs_level_5);
-	if (ask->restore_version != 0 || txn_step_kind(ask->txn_step) > TXN_STEP_PREPARE ||
+	if (ask->restore_version != 0 || txn_step_kind(ask->txn_step) > TXN_STEP_LOCK ||
 		subject_of_key(map, part->key, &subject) == SUBJECT_KEY_RESERVED)
 		return refuse(why, STATUS_INVALID, "this request or key takes no addition or range");
 	if (!part->is_range || map_prefix_is_together(map, part->key))
@@ -90,10 +90,12 @@ static enum status check_step(const struct node *node, const struct message_requ
 	struct txn_step step;
 
 	if (!txn_step_decode(ask->txn_step, &step) || step.kind > TXN_STEP_ABORT || ask->client == 0 ||
-		ask->restore_version != 0 || (writes && step.kind != TXN_STEP_PREPARE))
+		ask->restore_version != 0 || (writes && (step.kind != TXN_STEP_PREPARE || step.under_lock)))
 		return refuse(why, STATUS_INVALID, "the transaction step is malformed");
 	if (step.kind != TXN_STEP_PREPARE)
 		return STATUS_OK;
+	if (step.under_lock && !map_feature(map, FEATURE_TXN_RANGES))
+		return refuse(why, map->epoch < ask->map_epoch ? STATUS_BUSY : STATUS_INVALID, txn_needs_level_5);
 	const struct hosted *hosted = node_hosted(node, ask->shard);
 	if (hosted != NULL && driver_txn_would_stall(hosted->driver, &step, node_now_ns(node)))
 		return refuse(why, STATUS_QUORUM_UNAVAILABLE,

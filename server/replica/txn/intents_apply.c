@@ -201,6 +201,16 @@ static bool is_reserved(const struct driver *driver, const struct change_record 
 				      : txn_write_count(change->command.value) > 0));
 }
 
+static bool has_read_lock(const struct driver *driver, struct bytes key)
+{
+	for (const struct txn_lock *lock = txn_lock_first(driver, key); lock != NULL; lock = txn_lock_next(lock))
+		if (lock->piece->step.kind == TXN_STEP_LOCK)
+			return true;
+	return false;
+}
+
+/* The writers behind a LOCK have reserved its keys, and must not abort the check of what was read under it. No further
+ * LOCK passes them, so their wait still ends. */
 static bool meets_reservation(
 	const struct driver *driver, const struct change_record *change, const struct txn_step *step)
 {
@@ -211,12 +221,15 @@ static bool meets_reservation(
 		return false;
 	if (marker.size > 0 && is_reserved(driver, change, step, reservation_key(driver, marker), marker))
 		return true;
-	for (struct command_parts parts = command_parts_of(&change->command); command_parts_next(&parts, &part);)
+	for (struct command_parts parts = command_parts_of(&change->command); command_parts_next(&parts, &part);) {
+		if (step->under_lock && has_read_lock(driver, part.key))
+			continue;
 		if (is_reserved(driver, change, step, reservation_key(driver, part.key), part.key) ||
 			(part.is_range &&
 				is_reserved(driver, change, step,
 					scope_key(driver, range_scope(&change->command, part.key)), bytes_of(NULL, 0))))
 			return true;
+	}
 	return false;
 }
 

@@ -19,6 +19,28 @@ async def read_only_transaction_does_not_starve(driver: Driver) -> None:
         equal(reply.number("attempts"), attempts)
 
 
+async def scanning_transaction_does_not_starve(driver: Driver) -> None:
+    if not driver.name.startswith("python"):
+        return
+    client, a, absent = driver.dub, driver.key("us", "scanned"), driver.key("eu", "unscanned")
+    day, homeless = driver.key("eu", "busy") + b"/{day}/", driver.key("cust", "homeless") + b"/"
+    await client.put(a, b"a")
+    await client.put(day + b"1", b"old")
+    reply = await client.ok("transaction", steps=[("scan", day), ("contend", day + b"1", b"new")])
+    equal((reply.number("attempts"), reply.reads), (1, [b"old"]))
+    steps = [("scan", day), ("get_many", a, absent), ("scan", homeless), ("contend", day + b"2", b"added")]
+    reply = await client.ok("transaction", steps=steps)
+    equal((reply.number("attempts"), reply.reads[-4:]), (2, [b"new", b"added", b"a", None]))
+
+    async def keep_writing(key: bytes) -> None:
+        while not reading.done():
+            await driver.fra.put(key, b"busy")
+
+    reading = asyncio.ensure_future(client.ok("transaction", steps=steps))
+    await asyncio.gather(reading, keep_writing(day + b"3"), keep_writing(day + b"4"))
+    equal(reading.result().number("attempts"), 2)
+
+
 async def read_only_transaction_takes_any_condition(driver: Driver) -> None:
     client, large, small = driver.dub, driver.key("world", "checked-large"), driver.key("world", "checked")
     large_version = (await client.ok("upload", key=large, chunk=bytes(1000), count=1100)).version
@@ -81,5 +103,6 @@ async def additions_in_transactions(driver: Driver) -> None:
     await writer.ok("close")
 
 
-CHECKS = [read_only_transaction_does_not_starve, read_only_transaction_takes_any_condition, ranges_in_transactions,
+CHECKS = [read_only_transaction_does_not_starve, scanning_transaction_does_not_starve,
+          read_only_transaction_takes_any_condition, ranges_in_transactions,
           additions_in_transactions]

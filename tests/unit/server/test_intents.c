@@ -1196,6 +1196,26 @@ static void test_a_prepared_range_admits_no_phantom(void **state)
 		status_of(piece_of(attempt(6), 1, TXN(expecting_range("{t}x", "", "", 0)))), STATUS_TXN_ABORTED);
 }
 
+static void test_the_check_under_a_read_lock_passes_waiting_writers(void **state)
+{
+	(void)state;
+	struct txn_step lock = attempt(1), late_lock = attempt(2), check = attempt(3), late_check = attempt(4);
+
+	lock.kind = late_lock.kind = TXN_STEP_LOCK;
+	check.under_lock = late_check.under_lock = true;
+	prepare(lock, TXN(expecting("a", 0), expecting_range("{t}", "", "", 0)));
+	const uint64_t insert = waiting(leader(), by(TXN(putting("{t}c", "1")), 2, 1, false));
+	const uint64_t write = waiting(leader(), by(TXN(putting("a", "1")), 3, 1, false));
+	assert_int_equal(status_of(piece_of(attempt(5), 1, TXN(expecting("a", 0)))), STATUS_TXN_ABORTED);
+	assert_int_equal(status_of(piece_of(late_lock, 1, TXN(expecting_range("{t}", "", "", 0)))), STATUS_TXN_ABORTED);
+	const uint64_t prepared = prepare(check, TXN(expecting("a", 0), expecting_range("{t}", "", "", 0)));
+	resolve(lock, 0);
+	assert_int_equal(status_of(piece_of(late_check, 1, TXN(expecting("a", 0)))), STATUS_TXN_ABORTED);
+	resolve(check, prepared);
+	assert_int_equal(await(&cluster, insert)->outcome.status, STATUS_OK);
+	assert_int_equal(await(&cluster, write)->outcome.status, STATUS_OK);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -1246,6 +1266,7 @@ int main(void)
 		TEST(test_an_overflow_is_refused_before_the_commit_point),
 		TEST(test_a_range_sees_earlier_entries_of_its_batch),
 		TEST(test_a_prepared_range_admits_no_phantom),
+		TEST(test_the_check_under_a_read_lock_passes_waiting_writers),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -20,6 +20,7 @@ from ._results import Entry, WriteResult, check, entries_of, entry_of, result_of
 from ._turns import Turn, Turns
 
 T = TypeVar("T")
+_Scan = tuple[bytes, bytes, bytes, int, bool, bool]  # Prefix, start, end, limit, reverse and keys_only.
 _BACKOFF_FIRST_SECONDS = 0.002
 _BACKOFF_MAX_SECONDS = 0.5
 _DEFAULT_EXPIRY = -1  # As the options of the commit say.
@@ -72,6 +73,8 @@ class AsyncTransaction:
         self._turn = turn
         self._reads: dict[bytes, Entry | None] = {}
         self._ranges = b""  # The conditions of all scans.
+        self._scans: dict[_Scan, bytes] = {}  # The last condition of each scan that has one.
+        self._snapshot: dict[_Scan, tuple[list[Entry], bytes]] = {}  # The lost run's scans, read again.
         self._instants = 0  # The reads have seen at most one state of the keys unless this exceeds 1.
         self._expectations: set[tuple[bytes, int]] = set()  # The calls of expect().
         self._writes: dict[bytes, tuple[bytes | None, int]] = {}  # Value (None deletes) and expiry in ms.
@@ -99,16 +102,13 @@ class AsyncTransaction:
         """
         prefix = as_bytes(prefix)
         bounds = as_bytes(start), as_bytes(end), 0 if limit is None else as_integer("limit", limit, 1, UINT32_MAX)
-        flags = as_flag("reverse", reverse), as_flag("keys_only", keys_only)
+        scan: _Scan = (prefix, *bounds, as_flag("reverse", reverse), as_flag("keys_only", keys_only))
         with self._reading():
-            await self._turn.before_read([prefix])
-            handle = await self._connection.handle()
-            steps: _native.Steps = ([], b"", *self._writes_under(prefix), [])
-            call = _native.txn_scan(handle, steps, prefix, *bounds, *flags, self._read_options)
-            check(await self._connection.waiter.wait(call))
-        self._ranges += _native.call_condition(call)
-        self._instants += 1 if result_of(call).is_snapshot else 2
-        return entries_of(call)
+            entries, condition = await self._scan(scan)
+        if condition:
+            self._ranges += condition
+            self._scans[scan] = condition
+        return list(entries)
 
     async def delete_prefix(self, prefix: Data, limit: int | None = None, *, start: Data = b"", end: Data = b"",
                             reverse: bool = False) -> int:
@@ -177,6 +177,33 @@ class AsyncTransaction:
             self._reads.setdefault(key, entry)  # Another task may have read it meanwhile.
         self._instants += bool(unread) + (not is_snapshot)
 
+    async def _scan(self, scan: _Scan) -> tuple[list[Entry], bytes]:
+        """Also returns the condition, which is empty if the bounds exclude every key."""
+        steps: _native.Steps = ([], b"", *self._writes_under(scan[0]), [])
+        if scan in self._snapshot and not any(steps):
+            return self._snapshot[scan]
+        await self._turn.before_read([scan[0]])
+        call = _native.txn_scan(await self._connection.handle(), steps, *scan, self._read_options)
+        condition = _native.call_condition(check(await self._connection.waiter.wait(call)))
+        self._instants += bool(condition) + (not result_of(call).is_snapshot)
+        return entries_of(call), condition
+
+    async def _read_again(self, keys: list[bytes], scans: dict[_Scan, bytes]) -> None:
+        """Reads the keys and repeats the scans, all as of one instant."""
+        if not scans:
+            return await self._fetch(_native.get_many, keys)
+        steps: _native.Steps = ([(key, 0) for key in keys], b"".join(scans.values()), [], [], [])
+        with self._reading():
+            call = _native.txn_snapshot(await self._connection.handle(), steps, self._read_options)
+            rows = iter(entries_of(check(await self._connection.waiter.wait(call))))
+        self._reads = {key: entry if entry.version else None for key, entry in zip(keys, rows)}
+        for scan in scans:
+            entries = []
+            while (row := next(rows)).key:
+                entries.append(row)
+            self._snapshot[scan] = entries, row.value or b""
+        self._instants = 1
+
     def _value_of(self, key: bytes) -> bytes | None:
         value = self._writes[key][0] if key in self._writes else small_value(self._reads[key])
         if key not in self._additions:
@@ -204,12 +231,12 @@ class AsyncTransaction:
         return {pair for pair in self._expectations if pair[0] == conflict.key and pair[1] != conflict.version}
 
     async def _attempt(self, function: Callable[[AsyncTransaction], Awaitable[T]], options: _native.Options,
-                       read_before: list[bytes]) -> T:
-        """`read_before` are the keys of a run that only read, and lost. This run gets them as of one instant."""
+                       read_before: tuple[list[bytes], dict[_Scan, bytes]] | None) -> T:
+        """`read_before` are the keys and scans of a run that only read, and lost. This run gets a snapshot of them."""
         handled_by_caller = sys.exc_info()[1]
         if read_before:
             with contextlib.suppress(TooLargeError):  # The function then reads them itself.
-                await self._fetch(_native.get_many, read_before)
+                await self._read_again(*read_before)
         try:
             try:
                 value = await function(self)
@@ -264,7 +291,7 @@ async def run_transaction(connection: Connection, turns: Turns, function: Callab
     deadline = time.monotonic() + timeout_ms / 1000
     backoff = _BACKOFF_FIRST_SECONDS
     failed_before: set[tuple[bytes, int]] = set()
-    read_before: list[bytes] = []
+    read_before = None
     turn = Turn(turns, connection.waiter, deadline)
     try:
         while True:
@@ -278,7 +305,7 @@ async def run_transaction(connection: Connection, turns: Turns, function: Callab
             if transaction._function_failed or left <= 0 or failed & failed_before:
                 raise conflict
             failed_before = failed
-            read_before = [] if transaction._has_writes() else list(transaction._reads)
+            read_before = None if transaction._has_writes() else (list(transaction._reads), transaction._scans)
             if not await turn.take(conflict.key):
                 await connection.waiter.sleep(min(_jitter.uniform(0, backoff), left))
                 backoff = min(2 * backoff, _BACKOFF_MAX_SECONDS)

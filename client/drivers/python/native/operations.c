@@ -283,6 +283,19 @@ static PyObject *commit(PyObject *Py_UNUSED(module), PyObject *args)
 	return txn != NULL ? wrap_call((has_writes ? dom_txn_commit : dom_txn_check)(txn, &options)) : NULL;
 }
 
+static PyObject *txn_snapshot(PyObject *Py_UNUSED(module), PyObject *args)
+{
+	dom_client *client;
+	PyObject *steps;
+	dom_options options;
+	bool has_writes;
+
+	if (!PyArg_ParseTuple(args, "O&O!O&", to_client, &client, &PyTuple_Type, &steps, to_options, &options))
+		return NULL;
+	dom_txn *txn = build_txn(client, steps, &has_writes);
+	return txn != NULL ? wrap_call(dom_txn_snapshot(txn, &options)) : NULL;
+}
+
 static PyObject *txn_scan(PyObject *Py_UNUSED(module), PyObject *args)
 {
 	dom_client *client;
@@ -432,6 +445,7 @@ PyMethodDef operation_functions[] = {
 	{ "erase", erase, METH_VARARGS, NULL },
 	{ "get_many", get_many, METH_VARARGS, NULL },
 	{ "txn_read", txn_read, METH_VARARGS, NULL },
+	{ "txn_snapshot", txn_snapshot, METH_VARARGS, NULL },
 	{ "txn_scan", txn_scan, METH_VARARGS, NULL },
 	{ "commit", commit, METH_VARARGS, NULL },
 	{ "subject_set_many", subject_set_many, METH_VARARGS, NULL },
