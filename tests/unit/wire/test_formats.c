@@ -4,6 +4,7 @@
 #include "wire/alias.h"
 #include "wire/check.h"
 #include "wire/codec.h"
+#include "wire/command_add.h"
 #include "wire/command_archive.h"
 #include "wire/command_copy.h"
 #include "wire/command_feed.h"
@@ -17,6 +18,7 @@
 #include "wire/rebuild.h"
 #include "wire/hold.h"
 #include "wire/subject.h"
+#include "wire/txn_range.h"
 
 const struct golden_recording golden_recordings[] = {
 #include "tests/unit/wire/formats.golden"
@@ -149,6 +151,9 @@ static void test_client_messages(void **state)
 		OF_NODE(MESSAGE_REQUEST,
 			.ask = { .operation = OPERATION_SCAN,
 				.listing = { .snapshot = 1, .chunk = 2, .flags = LISTING_FLAGS & ~LISTING_TXN } }));
+	MESSAGE("request-txn-range",
+		OF_NODE(MESSAGE_REQUEST, .ask = { .operation = OPERATION_SCAN,
+						 .listing = { .before = SLICE("end"), .flags = LISTING_TXN } }));
 	MESSAGE("reply",
 		OF_NODE(MESSAGE_REPLY, .reply = { STATUS_CONFLICT, 11, 12, 13, 14, { 15 }, true, false, true, 2,
 					       sample.scratch.rows, SLICE("detail") }),
@@ -346,12 +351,51 @@ static void test_txn_steps(void **state)
 	(void)state;
 	GOLDEN("txn-prepare", txn_step, TXN_STEP_PREPARE, { 11, 12 }, 2, 13, 14,
 		.list = SLICE("\5\0\0\0\0\0\0\0\1\0\6\0\0\0\0\0\0\0\2\0"));
+	GOLDEN("txn-prepare-under-lock", txn_step, TXN_STEP_PREPARE, { 11, 12 }, 0, 13, 14,
+		.list = SLICE("\5\0\0\0\0\0\0\0\1\0"), .under_lock = true);
 	GOLDEN("txn-lock", txn_step, TXN_STEP_LOCK, { 11, 12 }, TXN_PIECES_MAX - 1, .start_us = 13);
 	GOLDEN("txn-commit", txn_step, TXN_STEP_COMMIT, { 11, 12 }, 2, .version = 15);
 	GOLDEN("txn-abort", txn_step, TXN_STEP_ABORT, { 11, 12 }, .piece = 2);
 	GOLDEN("txn-forget", txn_step, TXN_STEP_FORGET, .list = SLICE("high!!!!low!!!!!value!!!\0"));
 	GOLDEN("txn-participant", txn_participant, 11, 12);
 	GOLDEN("txn-item", txn_item, { 11, 12 }, 13, TXN_RESOLVED);
+}
+
+static void pack_range(const struct txn_range *range, struct packer *out)
+{
+	uint8_t bounds[TXN_RANGE_VALUE_MAX];
+	const struct txn_part part = txn_range_part(range, bounds);
+
+	txn_part_pack(&part, out);
+}
+
+static bool unpack_range(struct unpacker *in, struct txn_range *range)
+{
+	struct txn_part part;
+
+	return txn_part_next(in, &part) && unpack_end(in) && part.is_range && txn_range_of(&part, range);
+}
+
+GOLDEN_FORMAT(addition, addition, pack_slice(out, addition_encode(value, (uint8_t[ADDITION_SIZE]){ 0 })),
+	!addition_decode(bytes, value));
+GOLDEN_FORMAT(
+	txn_part, txn_part, txn_part_pack(value, out), txn_check(bytes) != STATUS_OK || !txn_part_next(in, value));
+GOLDEN_FORMAT(txn_range, txn_range, pack_range(value, out), !unpack_range(in, value));
+
+/* The last sample also records the digest, which clients and all replicas must compute alike. */
+static void test_txn_additions_and_ranges(void **state)
+{
+	static struct txn_range range = { SLICE("{t}"), SLICE("{t}a"), SLICE("{t}m"), 0, 0 };
+
+	(void)state;
+	GOLDEN("addition-bounded", addition, -11, -12, 13, 14);
+	GOLDEN("addition-unbounded", addition, 11, INT64_MIN, INT64_MAX, 12);
+	GOLDEN("txn-part-add", txn_part, .kind = TXN_ADD, .key = SLICE("key"),
+		.value = SLICE("amount!!minimum1maximum2pad!!!!!"));
+	GOLDEN("txn-range-empty", txn_range, .prefix = SLICE("{t}"));
+	txn_range_add_row(&range, bytes_text("{t}a"), 11);
+	txn_range_add_row(&range, bytes_text("{t}b"), 12);
+	golden_check("txn-range", &txn_range_format, &range, false);
 }
 
 GOLDEN_FORMAT(large_manifest, large_manifest,
@@ -386,6 +430,7 @@ int main(void)
 		cmocka_unit_test(test_alias_rows),
 		cmocka_unit_test(test_command_payloads),
 		cmocka_unit_test(test_txn_steps),
+		cmocka_unit_test(test_txn_additions_and_ranges),
 		cmocka_unit_test(test_large_manifests),
 		cmocka_unit_test(test_crl_summary),
 	};
