@@ -10,7 +10,7 @@ help:
 	  'make deps            install the build dependencies (Debian packages; needs root or sudo)' \
 	  'make demo            nine nodes in three regions with WAN delays, and a guided tour' \
 	  'make test            build, unit tests, simulator and a few cluster tests; STAGES="unit purity" picks stages' \
-	  'make example-bank    a small application on its own cluster; also -customers, -patient, -factory, -retail' \
+	  'make example-bank    a small application on its own cluster; also -clinic, -customers, -patient, -factory, -retail' \
 	  'make drivers         packages for Python, Node.js, Go and Java in build/drivers; make driver-tests tests them' \
 	  'make install         PREFIX=/usr/local DESTDIR=; domicile.h, libdomicile, domicile.pc, tools, console, manual, alert rules, systemd unit' \
 	  'make deb             install the packaging tools, and build Debian packages in build/deb' \

@@ -166,7 +166,7 @@ $(OUT)/docs/hello: docs/examples/hello.c all
 	  sh -c '$(CC) -Wall -Wextra -Werror -o $@ $< $$(pkg-config --cflags --libs domicile)'
 
 # The applications in docs/examples/, with the programs and the Python driver of this build.
-EXAMPLES := $(addprefix example-,bank customers patient factory retail)
+EXAMPLES := $(addprefix example-,bank clinic customers patient factory retail)
 .PHONY: $(EXAMPLES)
 $(EXAMPLES): example-%: all
 	$(Q)PATH=$(abspath $(OUT)/bin):$$PATH PYTHONPATH=$(abspath $(PYTHON_SITE)) docs/examples/$*/run

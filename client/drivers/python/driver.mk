@@ -30,4 +30,4 @@ $(PYTHON_WORK)/adapter $(PYTHON_WORK)/bench: | $(PYTHON_SITE)/.built
 	$(Q)[ ! -d $(PYTHON_SITE) ] || { printf '#!/bin/sh\nPYTHONPATH=%s exec "$${PYTHON:-/usr/bin/python3}" %s "$$@"\n' \
 	  $(abspath $(PYTHON_SITE) $^) > $@ && chmod +x $@; }
 
-example-bank example-customers example-retail cluster: driver-python
+example-bank example-clinic example-customers example-retail cluster: driver-python
