@@ -222,6 +222,7 @@ struct node_service node_service(struct node *node, struct node_time time, const
 /* How many replicas may lack an entry that was committed before `since_ns`. Each of them asks its leader, so a later
  * call counts fewer. One whose leader is not heard counts only with `leaderless`. */
 uint32_t node_replicas_behind(struct node *node, struct node_time time, uint64_t since_ns, bool leaderless);
+bool node_has_locked_key(const struct node *node);
 /* Makes all present and future calls on backup targets fail, so that io.transfer jobs end. */
 void node_cancel_transfers(struct node *node);
 /* Graceful stop: hand over leads; true when nothing is led here any more. */

@@ -20,7 +20,6 @@
 #include "server/daemon/thread/journal_thread.h"
 #include "server/node/access/front.h"
 #include "server/daemon/front/observer.h"
-#include "server/node/conditions.h"
 #include "server/node/counts.h"
 #include "server/daemon/own_client.h"
 #include "server/daemon/server_internal.h"
@@ -112,7 +111,7 @@ static bool lock_weakens_region(struct web *web)
 	const struct node *node = web->server->node;
 	bool fresh;
 
-	if (!node_condition_active(node, CONDITION_KEY_LOCKED))
+	if (!node_has_locked_key(node))
 		return false;
 	const struct statuses *statuses = observer_look(web->observer, &fresh);
 

@@ -450,6 +450,11 @@ struct node_service node_service(struct node *node, struct node_time time, const
 	return service;
 }
 
+bool node_has_locked_key(const struct node *node)
+{
+	return node_condition_active(node, CONDITION_KEY_LOCKED);
+}
+
 uint32_t node_replicas_behind(struct node *node, struct node_time time, uint64_t since_ns, bool leaderless)
 {
 	uint32_t behind = 0;
