@@ -305,12 +305,18 @@ static bool heeds_awaited_homes(const struct operation_machine *operation)
 	       task != SUBJECT_TASK_WAIT_FORMER && router_restore_version(operation->router) == 0;
 }
 
-/* A home that may have the subject although the directory has no entry, or NULL. */
-static const char *awaited_home(const struct operation_machine *operation)
+/* A home that may have the subject although the directory has no entry, or NULL. If the request `creates` the subject,
+ * also the home that it wants, which would refuse the keys and yet keep the subject. */
+static const char *awaited_home(struct operation_machine *operation, bool creates)
 {
-	return heeds_awaited_homes(operation)
-		       ? awaited_home_of(router_map(operation->router), operation->subject.subject.binding)
-		       : NULL;
+	const struct cluster_map *map = router_map(operation->router);
+	const struct subject_flow *flow = &operation->subject;
+
+	if (!heeds_awaited_homes(operation))
+		return NULL;
+	if (creates && flow->wanted != 0 && policy_is_awaited(map, flow->wanted))
+		return subject_policy_name(operation, flow->wanted);
+	return home_hiding_subjects(map, flow->subject.binding);
 }
 
 /* Whether the subject's home may lack its marker only because it is not restored yet. */
@@ -333,7 +339,8 @@ static struct subject_next no_subject(
 	struct subject_flow *flow = &operation->subject;
 	enum status status = STATUS_NOT_FOUND;
 	const bool stores = flow->asked.task == SUBJECT_TASK_NONE && !result_without_keys(flow, &status);
-	const char *awaited = being_erased ? NULL : awaited_home(operation);
+	const char *awaited =
+		being_erased ? NULL : awaited_home(operation, stores || flow->asked.task == SUBJECT_TASK_SET);
 
 	flow->confirmed = strong;
 	if (!strong) { /* The compare-and-set is its own confirmation. */
@@ -808,7 +815,8 @@ struct subject_next subject_begin(struct operation_machine *operation, uint64_t 
 	const struct subject_slot *slot = subject_cached(operation, false);
 	if (subject_task_waits(flow) && flow->asked.home) /* It needs no entry to know where to wait. */
 		return subject_task_located(operation, now_ns);
-	if (flow->asked.task == SUBJECT_TASK_SET && !(slot && slot->place.home != 0) && awaited_home(operation) == NULL)
+	if (flow->asked.task == SUBJECT_TASK_SET && !(slot && slot->place.home != 0) &&
+		awaited_home(operation, true) == NULL)
 		return subject_step(operation, STEP_CREATE, 0, now_ns);
 	if (subject_task_inspects(operation))
 		return subject_step(operation, STEP_CONFIRM, 0, now_ns);

@@ -339,7 +339,7 @@ static void plan_rows(struct dom_call *call)
 		outcome->message = row_flaw(map, &call->rows[i], &subject, &row->wanted);
 		if (outcome->message)
 			continue;
-		if (awaited_home_of(map, subject.binding) != NULL) {
+		if (home_hiding_subjects(map, subject.binding) != NULL || policy_is_awaited(map, row->wanted)) {
 			outcome->status = DOM_QUORUM_UNAVAILABLE;
 			outcome->message = "one of the binding's homes" AWAITED_HOME_TEXT
 					   "subject; finish `domctl cluster restore`";

@@ -48,14 +48,51 @@ const char *awaited_home_of(const struct cluster_map *map, const struct map_bind
 	return NULL;
 }
 
+static bool is_own_loss(const struct cluster_map *map, const struct inherited_policy *policy)
+{
+	return policy != NULL && memcmp(policy->cluster, map->cluster, sizeof(map->cluster)) == 0;
+}
+
+/* One without a quorum counts as intact until it is recovered, since it cannot say that a row is absent. */
+static bool is_intact(const struct cluster_map *map, uint64_t directory)
+{
+	const struct policy *policy = map_policy_find(map, directory);
+
+	return policy != NULL && !inventory_policy_is_unrestored(map, policy->name) &&
+	       !restore_directory_was_recovered(map->restores, directory);
+}
+
+const char *home_hiding_subjects(const struct cluster_map *map, const struct map_binding *binding)
+{
+	if (binding == NULL || binding->subject == SUBJECT_NONE)
+		return NULL;
+	for (unsigned i = 0; i < binding->among_count; i++) {
+		const struct policy *home = find_awaited(map, binding->among[i]);
+
+		if (home != NULL && !(is_own_loss(map, inventory_policy_by_name(map, home->name)) &&
+					    is_intact(map, binding->directory)))
+			return home->name;
+	}
+	return NULL;
+}
+
 const char *awaited_home_of_aliases(const struct cluster_map *map)
 {
-	for (uint32_t i = 0; i < map->inventory->policy_count; i++)
-		if (is_awaited(&map->inventory->policies[i]))
-			return map->inventory->policies[i].name;
-	for (uint32_t i = 0; map->restores->all_unfilled && i < map->binding_count; i++)
-		if (awaited_home_of(map, &map->bindings[i]) != NULL)
-			return awaited_home_of(map, &map->bindings[i]);
+	bool awaits_any = map->restores->all_unfilled;
+
+	for (uint32_t i = 0; i < map->inventory->policy_count; i++) {
+		const struct inherited_policy *policy = &map->inventory->policies[i];
+
+		if (is_awaited(policy) && !is_own_loss(map, policy))
+			return policy->name;
+		awaits_any |= is_awaited(policy);
+	}
+	for (uint32_t i = 0; awaits_any && i < map->binding_count; i++) {
+		const char *home = home_hiding_subjects(map, &map->bindings[i]);
+
+		if (home != NULL)
+			return home;
+	}
 	return NULL;
 }
 

@@ -39,6 +39,7 @@ struct restore_table *restore_table_init(void *memory, const struct map_limits *
 void restore_table_clear(struct restore_table *table)
 {
 	table->count = table->task_count = table->claim_count = table->drill_count = 0;
+	table->recovered_directory_count = 0;
 	table->is_drill = table->awaits_restore = table->all_unfilled = table->has_lost_policy = table->has_holds =
 		false;
 }
@@ -51,6 +52,8 @@ void restore_table_copy(const struct restore_table *table, struct restore_table 
 	to->all_unfilled = table->all_unfilled;
 	to->has_lost_policy = table->has_lost_policy;
 	to->has_holds = table->has_holds;
+	to->recovered_directory_count = table->recovered_directory_count;
+	memcpy(to->recovered_directories, table->recovered_directories, sizeof(to->recovered_directories));
 	to->claim_count = table->claim_count;
 	memcpy(to->claims, table->claims, sizeof(to->claims));
 	to->drill_count = table->drill_count <= to->drill_max ? table->drill_count : 0;
@@ -141,7 +144,16 @@ static void drills_codec(struct codec codec, struct restore_table *table, struct
 static bool has_state(const struct restore_table *table, uint8_t level)
 {
 	return (level >= FEATURE_CLUSTER_RESTORE && (table->is_drill || table->awaits_restore)) ||
-	       (level >= FEATURE_UNFILLED && (table->has_lost_policy || table->has_holds));
+	       (level >= FEATURE_UNFILLED &&
+		       (table->has_lost_policy || table->has_holds || table->recovered_directory_count > 0));
+}
+
+static void recovered_directories_codec(struct codec codec, struct restore_table *table)
+{
+	CODEC_COUNT(codec, uint8_t, table->recovered_directory_count, RECOVERED_DIRECTORIES_MAX);
+	CODEC_CHECK(codec, table->recovered_directory_count > 0);
+	for (uint32_t i = 0; i < table->recovered_directory_count; i++)
+		codec_u64(codec, &table->recovered_directories[i]);
 }
 
 void restore_table_codec(struct codec codec, struct restore_table *table, uint8_t level, struct map_cutter *cutter)
@@ -158,11 +170,15 @@ void restore_table_codec(struct codec codec, struct restore_table *table, uint8_
 	CODEC_CHECK(codec, head % HAS_STATE <= PRUNE_CLAIMS_MAX);
 	CODEC_SET(codec, table->claim_count, codec_failed(codec) ? 0 : head % HAS_STATE);
 	if (head & HAS_STATE) {
+		bool has_directories = level >= FEATURE_UNFILLED && table->recovered_directory_count > 0;
+
 		if (level >= FEATURE_UNFILLED)
 			CODEC_FLAGS(codec, &table->is_drill, &table->awaits_restore, &table->all_unfilled,
-				&table->has_lost_policy, &table->has_holds);
+				&table->has_lost_policy, &table->has_holds, &has_directories);
 		else
 			CODEC_FLAGS(codec, &table->is_drill, &table->awaits_restore);
+		if (has_directories)
+			recovered_directories_codec(codec, table);
 		CODEC_CHECK(codec, !table->all_unfilled || table->awaits_restore);
 		CODEC_CHECK(codec, has_state(table, level));
 	}
@@ -189,6 +205,8 @@ uint64_t restore_table_digest(const struct restore_table *table)
 
 	digest += table->is_drill + 2U * table->awaits_restore + 4U * table->all_unfilled +
 		  8U * table->has_lost_policy + 16U * table->has_holds;
+	for (uint32_t i = 0; i < table->recovered_directory_count; i++)
+		digest = hash64_seeded(bytes_of(&table->recovered_directories[i], sizeof(uint64_t)), digest);
 	for (uint32_t i = 0; i < table->drill_count; i++)
 		digest = hash64_seeded(bytes_of(&table->drills[i], sizeof(table->drills[i])), digest);
 	for (const struct restore_record *record = table->records; record < table->records + table->count; record++) {
@@ -238,6 +256,14 @@ const struct restore_drill *restore_drill_find(const struct restore_table *table
 		if (table->drills[i].policy == policy)
 			return &table->drills[i];
 	return NULL;
+}
+
+bool restore_directory_was_recovered(const struct restore_table *table, uint64_t policy)
+{
+	for (uint32_t i = 0; i < table->recovered_directory_count; i++)
+		if (table->recovered_directories[i] == policy)
+			return true;
+	return table->recovered_directory_count == RECOVERED_DIRECTORIES_MAX;
 }
 
 bool restore_record_ended(const struct restore_table *table, const struct restore_record *record)

@@ -53,6 +53,8 @@ struct restore_drill {
 	uint64_t ended_us;	 /* Wall clock. */
 };
 
+enum { RECOVERED_DIRECTORIES_MAX = 16 };
+
 struct restore_table {
 	uint32_t count, task_count, claim_count, drill_count;
 	uint32_t max, task_max, drill_max;
@@ -73,6 +75,11 @@ struct restore_table {
 	bool has_lost_policy;
 	/* Level 5: this cluster or an ancestor has placed a legal hold, so the backups of any home may have one. */
 	bool has_holds;
+	/* Level 5: the IDs of the directory policies that have had a shard recovered, and so may have forgotten
+	 * subjects and aliases. A full list stands for all directories. Meta empties it when a loss has been repaired.
+	 */
+	uint32_t recovered_directory_count;
+	uint64_t recovered_directories[RECOVERED_DIRECTORIES_MAX];
 };
 
 /* For map.c. A map whose limits have no room for all restores gets none, which is no error: such maps only route. */
@@ -102,6 +109,8 @@ static inline struct restore_task *restore_tasks_of(
 {
 	return table->tasks + record->first;
 }
+
+bool restore_directory_was_recovered(const struct restore_table *table, uint64_t policy);
 
 bool restore_record_ended(const struct restore_table *table, const struct restore_record *record);
 /* Every part is verified, and domctl has yet to start the writes. */

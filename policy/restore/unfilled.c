@@ -110,10 +110,15 @@ struct bytes unfilled_explain_miss(
 		return bytes_of(NULL, 0);
 	const struct map_binding *binding = subject.binding;
 	const bool is_alias = alias_index_of_key(map, key, &subject);
-	const char *home = is_alias ? awaited_home_of_aliases(map) : awaited_home_of(map, binding);
+	const char *home = NULL;
 
-	if (home == NULL ||
-		!(is_alias || subject_row_of(binding, key) == SUBJECT_ROW_ENTRY || policy_is_awaited(map, policy)))
+	if (is_alias)
+		home = awaited_home_of_aliases(map);
+	else if (subject_row_of(binding, key) == SUBJECT_ROW_ENTRY)
+		home = home_hiding_subjects(map, binding);
+	else if (policy_is_awaited(map, policy))
+		home = awaited_home_of(map, binding);
+	if (home == NULL)
 		return bytes_of(NULL, 0);
 	return bytes_text(awaited_home_explain(home, is_alias ? "alias" : "subject", out, UNFILLED_TEXT_MAX));
 }

@@ -94,7 +94,7 @@ int subject_home_for_write(const struct session *session, struct bytes key, cons
 
 	if (code != EXIT_OK || *home != NULL || subject_of_key(session->map, key, &subject) != SUBJECT_KEY_USER)
 		return code;
-	if (awaited_home_of(session->map, subject.binding) != NULL)
+	if (home_hiding_subjects(session->map, subject.binding) != NULL)
 		return subject_fail_without_home(session, key, "cannot write the key");
 	if (name != NULL)
 		return subject_home_named(session, subject.binding, name, home);
@@ -112,7 +112,7 @@ int subject_home_check_placed(const struct session *session, const struct policy
 
 int subject_check_homes_restored(const struct session *session, struct bytes key, const char *what)
 {
-	const char *awaited = awaited_home_of(session->map, map_binding_of(session->map, key));
+	const char *awaited = home_hiding_subjects(session->map, map_binding_of(session->map, key));
 
 	if (awaited == NULL)
 		return EXIT_OK;

@@ -322,6 +322,21 @@ bool meta_inventory_mark_lost_policy(struct cluster_map *map, const struct backu
 	return true;
 }
 
+/* The recovery may precede the mark of a lost home, so it is noted even if no policy is lost. */
+bool meta_inventory_note_recovery(struct cluster_map *map, uint64_t policy)
+{
+	struct restore_table *table = map->restores;
+	bool is_directory = false;
+
+	for (const struct map_binding *at = map->bindings; at < map->bindings + map->binding_count; at++)
+		is_directory |= at->subject != SUBJECT_NONE && at->directory == policy;
+	if (!is_directory || !map_feature(map, FEATURE_UNFILLED) || restore_directory_was_recovered(table, policy))
+		return false;
+	assert(table->recovered_directory_count < RECOVERED_DIRECTORIES_MAX);
+	table->recovered_directories[table->recovered_directory_count++] = policy;
+	return true;
+}
+
 /* `cluster restore` would find the shards lost, and mark the policy again. A closed policy never gets new shards. */
 static bool check_has_new_shards(const struct cluster_map *map, const char *name, struct meta_result *result)
 {
@@ -436,6 +451,7 @@ void meta_inventory_assert_invariants(const struct cluster_map *map)
 
 	assert(inventory_is_empty(map) || map->restores->has_lost_policy ||
 		(map_feature(map, FEATURE_INVENTORY) && map->lineage.count > 0));
+	assert(map->restores->recovered_directory_count == 0 || map_feature(map, FEATURE_UNFILLED));
 	assert(!map->restores->has_lost_policy || map_feature(map, FEATURE_UNFILLED));
 	for (uint32_t i = 0; i < inventory->target_count; i++)
 		assert(inventory_target_like(map, &inventory->targets[i]) == &inventory->targets[i]);

@@ -15,6 +15,8 @@ void meta_inventory_adopt(struct cluster_map *map, const struct inheritance *inh
 void meta_inventory_await_all(struct cluster_map *map);
 bool meta_inventory_mark_lost_policy(struct cluster_map *map, const struct backup_mark_lost_policy *request,
 	bool dry_run, struct meta_result *result);
+/* A shard of the policy is being recovered. Returns whether that changed the map. */
+bool meta_inventory_note_recovery(struct cluster_map *map, uint64_t policy);
 
 void meta_inventory_remove_target(struct cluster_map *map, const struct absent_target *target);
 void meta_inventory_target_attached(struct cluster_map *map, const struct backup_target *target);

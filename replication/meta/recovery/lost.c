@@ -5,6 +5,7 @@
 
 #include "policy/map/subject_binding.h"
 #include "replication/meta/backup/backup.h"
+#include "replication/meta/backup/inventory.h"
 #include "replication/meta/meta_finalization.h"
 #include "replication/meta/meta_internal.h"
 #include "replication/meta/restore/restore.h"
@@ -73,7 +74,9 @@ static bool apply_shard_recover(
 		return allowed;
 	}
 	const bool is_home = !only_fences && note_recovered_home(map, change->recovered_shard);
-	*changed = abort_moves(map, change->recovered_shard, change->now_us) || is_home || count > 0;
+	const bool is_directory =
+		!only_fences && meta_inventory_note_recovery(map, map_shard_find(map, change->recovered_shard)->policy);
+	*changed = abort_moves(map, change->recovered_shard, change->now_us) || is_home || is_directory || count > 0;
 	if (count > 0)
 		meta_replace_lost(map, marked[0]->id, change->now_us);
 	for (unsigned i = 0; i < count; i++)

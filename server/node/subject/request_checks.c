@@ -105,7 +105,7 @@ static __attribute__((noinline)) bool check_awaited(const struct node *node, con
 	const struct subject_route *route = request_route(request);
 	const struct cluster_map *map = node_map_in_force(node);
 	const bool is_alias = route->kind == ROUTE_ALIAS;
-	const char *home = is_alias ? awaited_home_of_aliases(map) : awaited_home_of(map, route->subject.binding);
+	const char *home = is_alias ? awaited_home_of_aliases(map) : home_hiding_subjects(map, route->subject.binding);
 	char why[256];
 
 	if (home == NULL || request->message->ask.restore_version != 0 || !creates_row(&request->message->ask))

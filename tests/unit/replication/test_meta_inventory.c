@@ -11,6 +11,7 @@
 #include "policy/backup/settings_record.h"
 #include "policy/map/delta.h"
 #include "policy/map/reach.h"
+#include "policy/map/awaited.h"
 #include "policy/restore/unfilled.h"
 #include "replication/meta/backup/backup.h"
 #include "replication/meta/restore/restore.h"
@@ -1354,6 +1355,67 @@ static void test_a_lost_policy_is_unfilled_until_its_own_backup_is_restored(void
 	assert_true(inventory_is_empty(map));
 }
 
+static void recover_shard_of(const char *policy)
+{
+	uint32_t count;
+	const struct map_shard *shards = map_shards_of(map, map_policy_by_name(map, policy)->id, &count);
+
+	assert_int_equal(
+		apply(map, &(struct change){ .kind = CHANGE_SHARD_RECOVER, .recovered_shard = shards->id }).status,
+		STATUS_OK);
+	map = reopened(map);
+}
+
+static const char *hiding_home(const char *key)
+{
+	return home_hiding_subjects(map, map_binding_of(map, bytes_text(key)));
+}
+
+/* The policy us is a home of cust/, whose directory is eu, and of user/, whose directory is world. */
+static void bind_subjects_with_two_directories(void)
+{
+	struct change_binding customers = binding_of("cust/", "eu"), users = binding_of("user/", "world");
+
+	back_up_own_policies();
+	add_policy_in("world", "eu");
+	customers.subject = users.subject = SUBJECT_BY_SEGMENT;
+	customers.among = users.among = bytes_text("eu,us");
+	bind_now(map, customers);
+	bind_now(map, users);
+	assert_int_equal(fence_nodes_of("us").status, STATUS_OK);
+}
+
+static void test_a_lost_home_hides_subjects_only_once_their_directory_is_recovered(void **state)
+{
+	(void)state;
+	bind_subjects_with_two_directories();
+	assert_int_equal(mark_lost("us").status, STATUS_OK);
+	recover_shard_of("us");
+	assert_string_equal(awaited_home_of(map, map_binding_of(map, bytes_text("cust/1"))), "us");
+	assert_true(hiding_home("cust/1") == NULL && hiding_home("user/1") == NULL);
+	assert_null(awaited_home_of_aliases(map));
+	recover_shard_of("world");
+	assert_null(hiding_home("cust/1"));
+	assert_string_equal(hiding_home("user/1"), "us");
+	assert_string_equal(awaited_home_of_aliases(map), "us");
+}
+
+static void test_a_directory_may_be_recovered_before_its_home_is_marked(void **state)
+{
+	(void)state;
+	bind_subjects_with_two_directories();
+	recover_shard_of("eu");
+	assert_null(hiding_home("cust/1"));
+	for (int run = 0; run < 2; run++) {
+		assert_int_equal(mark_lost("us").status, STATUS_OK);
+		assert_string_equal(hiding_home("cust/1"), "us");
+	}
+	for (uint32_t i = 0; i < map->node_count; i++)
+		map->nodes[i].lost = false;
+	restore("us", map);
+	assert_int_equal(map->restores->recovered_directory_count, 0); /* The next loss finds it intact. */
+}
+
 static void test_a_lost_policy_takes_its_erasure_records_along(void **state)
 {
 	(void)state;
@@ -1457,6 +1519,8 @@ int main(void)
 		TEST(test_a_policy_is_given_up_until_it_is_restored),
 		TEST(test_level_4_sees_an_unfilled_policy_as_unrestored),
 		TEST(test_a_lost_policy_is_unfilled_until_its_own_backup_is_restored),
+		TEST(test_a_lost_home_hides_subjects_only_once_their_directory_is_recovered),
+		TEST(test_a_directory_may_be_recovered_before_its_home_is_marked),
 		TEST(test_a_lost_policy_takes_its_erasure_records_along),
 		TEST(test_a_closed_policy_is_not_marked_as_lost),
 		TEST(test_level_4_cannot_lose_a_policy),
