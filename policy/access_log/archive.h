@@ -12,6 +12,10 @@
 
 enum { LOG_INDEX_MAX = 1024 }; /* Logs in an index; more than a map has policies. */
 
+/* Level 5, as `through_us`: the node has left the cluster, and has archived each record or handed it to another node.
+ */
+#define LOG_COMPLETE_US UINT64_MAX
+
 struct archived_log {
 	struct log_anchor end; /* The last archived block. */
 	uint64_t base;	       /* The node archived every block from this one to `end`. */

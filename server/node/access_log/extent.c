@@ -29,6 +29,23 @@ bool access_log_extent(const struct node *node, uint32_t position, struct log_ex
 	return log->stored.state != 0 && log->state != LOG_AWAY;
 }
 
+bool access_log_is_handing_over(const struct node *node, uint32_t position)
+{
+	assert(position < access_log_count(node));
+	const struct policy_log *log = access_logs_state(node)->logs[position];
+
+	return log->state == LOG_AWAY && (log->has_records || log->chunk_count > 0 || log->dropped_ms != 0);
+}
+
+bool access_log_is_handed_over(const struct node *node, uint32_t position)
+{
+	assert(position < access_log_count(node));
+	const struct policy_log *log = access_logs_state(node)->logs[position];
+
+	return log->state == LOG_AWAY && (log->stored.handed_over || log->stored.state == 0) &&
+	       !log->forwarding.abandoned && !access_log_is_handing_over(node, position);
+}
+
 bool access_log_checked(const struct node *node, uint64_t *altered_us)
 {
 	*altered_us = 0;

@@ -9,6 +9,10 @@ struct node;
 uint32_t access_log_count(const struct node *node);
 /* False if the log at this position has no block, or is being handed over to another node. */
 bool access_log_extent(const struct node *node, uint32_t position, struct log_extent *extent) MUST;
+/* Whether the node is outside the policy's places, and other nodes have taken every record that it ever had. */
+bool access_log_is_handed_over(const struct node *node, uint32_t position);
+/* Whether it is outside them, and still has records for other nodes. */
+bool access_log_is_handing_over(const struct node *node, uint32_t position);
 /* False until the node has checked its logs against meta's head. *altered_us is as in a checkpoint. */
 bool access_log_checked(const struct node *node, uint64_t *altered_us) MUST;
 

@@ -7,6 +7,7 @@
 #include "base/log.h"
 #include "base/time_units.h"
 #include "policy/backup/log_archive_rules.h"
+#include "server/node/access_log/extent.h"
 #include "server/node/backup/access.h"
 #include "server/node/backup/control.h"
 #include "server/node/last_records.h"
@@ -118,13 +119,15 @@ bool node_archive_last_records(struct node *node)
 
 		owed |= target != NULL && log_pass_owes_last_records(pass, target);
 	}
+	for (uint32_t i = 0; i < access_log_count(node); i++)
+		owed |= access_log_is_handing_over(node, i);
 	if (!owed)
 		return true;
 	if (node_now_ns(node) < archiver->stopping_ns + STOP_WAIT_MS * MS_NS) {
 		node_wake(node, SERVICE_ID(backup_control), 0);
 		return false;
 	}
-	log_warn("a backup target lacks the end of the ledger; keep the ledger directory for audits",
+	log_warn("the end of the ledger or of an access log is not archived; keep the data directory for audits",
 		LOG_S("data", node_data_path(node)));
 	return true;
 }

@@ -35,7 +35,7 @@ bool log_archiver_settled(const struct node *node);
 struct log_pass *log_pass_new(struct node *node, uint64_t target); /* NULL: out of memory. */
 void log_pass_free(struct log_pass *pass);			   /* Accepts NULL, and a pass whose job is running. */
 uint64_t log_pass_target(const struct log_pass *pass);
-/* Whether the node is leaving the cluster, and can still add ledger records that the target lacks. */
+/* Whether the node is leaving the cluster, and can still add ledger or access records that the target lacks. */
 bool log_pass_owes_last_records(const struct log_pass *pass, const struct backup_target *target);
 /* Starts or continues a pass if one is due. If `commit_epoch` is not 0, one is due for that stage of a backup, and the
  * result says whether it has ended. */

@@ -217,6 +217,18 @@ static bool is_patient(const struct log_pass *pass)
 	return node_now_ns(pass->node) < pass->stage_ns + PATIENCE_MS * MS_NS;
 }
 
+/* Whether the node is decommissioned, has no replica left, and waits only for its archives before it stops. */
+static bool ends_logs(const struct node *node)
+{
+	return backup_control_state(node)->logs->stopping_ns != 0 &&
+	       map_feature(node_map_in_force(node), FEATURE_REMOVED_REGIONS);
+}
+
+static bool has_unwritten_records(const struct node *node, const struct log_extent *extent)
+{
+	return extent->through_us < node_time(node).wall_us;
+}
+
 /* NOT_FOUND: the log does not go to this target. */
 static enum status plan_log(
 	struct log_pass *pass, const struct backup_target *target, uint32_t position, struct planned_log *log)
@@ -235,6 +247,8 @@ static enum status plan_log(
 	if (pass->for_epoch != 0 && log->extent.through_us < backup_control_state(node)->logs->commit_us &&
 		is_patient(pass))
 		return STATUS_BUSY;
+	if (ends_logs(node) && !has_unwritten_records(node, &log->extent))
+		log->extent.through_us = LOG_COMPLETE_US;
 	memcpy(log->policy, map_policy_find(map, stream->policy)->name, sizeof(log->policy));
 	enum status status = backup_ledger_record(node, stream->policy, target, stream->id);
 
@@ -283,6 +297,25 @@ static enum status plan(struct log_pass *pass, const struct backup_target *targe
 	return STATUS_OK;
 }
 
+/* The index names such a log even in a target that may not store it, since the entry holds no record. */
+static void end_handed_over_logs(struct log_pass *pass)
+{
+	const struct node *node = pass->node;
+	struct log_extent extent;
+
+	for (uint32_t i = 0; i < access_log_count(node); i++) {
+		if (access_log_extent(node, i, &extent) || !access_log_is_handed_over(node, i))
+			continue;
+		const struct policy *policy = map_policy_find(node_map_in_force(node), extent.policy);
+		struct archived_log *log = log_index_entry(&pass->index, extent.policy);
+
+		if (policy != NULL)
+			memcpy(log->policy, policy->name, sizeof(log->policy));
+		log->keep_s = extent.keep_s;
+		log->through_us = LOG_COMPLETE_US;
+	}
+}
+
 static enum status sign(struct log_pass *pass)
 {
 	struct node *node = pass->node;
@@ -300,6 +333,8 @@ static enum status sign(struct log_pass *pass)
 		return backup_fail(&pass->error, status, "cannot write or sign the ledger");
 	if (altered_us > index->altered_us)
 		index->altered_us = altered_us;
+	if (ends_logs(node))
+		end_handed_over_logs(pass);
 	pass->new_digest = map_digest(map);
 	if (pass->new_digest != pass->map_digest) {
 		index->map_epoch = map->epoch;
@@ -356,13 +391,37 @@ static bool takes_last_records(const struct log_pass *pass, const struct backup_
 	       keyring_find(&backup_targets_state(node)->keyring, target) != NULL;
 }
 
+/* Whether the target takes a log, or can say that it was handed over, and lacks its end. No job may be running. */
+static bool lacks_end_of_logs(const struct log_pass *pass, const struct backup_target *target)
+{
+	const struct node *node = pass->node;
+	struct log_extent extent;
+
+	assert(pass->stage == PASS_IDLE);
+	for (uint32_t i = 0; i < access_log_count(node); i++) {
+		const bool is_taken = access_log_extent(node, i, &extent) &&
+				      log_archive_stream(node_map_in_force(node), &node_options(node)->place,
+					      extent.policy, target) != NULL;
+		const struct archived_log *log = log_index_find(&pass->index, extent.policy);
+
+		if (!is_taken && !access_log_is_handed_over(node, i))
+			continue;
+		if (pass->behind || log == NULL || log->through_us != LOG_COMPLETE_US)
+			return true;
+		if (is_taken && (log->end.at.sequence != extent.last || has_unwritten_records(node, &extent)))
+			return true;
+	}
+	return false;
+}
+
 bool log_pass_owes_last_records(const struct log_pass *pass, const struct backup_target *target)
 {
 	const struct node *node = pass->node;
 
 	return node_io(node)->sign != NULL && takes_last_records(pass, target) &&
 	       (pass->stage != PASS_IDLE || !node_ledger_is_synced(node) ||
-		       pass->ledger_sequence != node_ledger_durable(node));
+		       pass->ledger_sequence != node_ledger_durable(node) ||
+		       (ends_logs(node) && lacks_end_of_logs(pass, target)));
 }
 
 static bool is_due(struct log_pass *pass, const struct backup_target *target)
@@ -373,7 +432,7 @@ static bool is_due(struct log_pass *pass, const struct backup_target *target)
 	const uint64_t rested_ns = node_now_ns(node) - pass->ended_ns;
 
 	if (backup_control_state(node)->logs->stopping_ns != 0 && log_pass_owes_last_records(pass, target))
-		return !pass->behind || rested_ns >= LEAVING_PERIOD_MS * MS_NS;
+		return rested_ns >= (pass->behind ? LEAVING_PERIOD_MS : RETRY_MS) * MS_NS;
 	if (node_now_ns(node) < pass->check_ns)
 		return false;
 	pass->check_ns = node_now_ns(node) + CHECK_PERIOD_MS * MS_NS;
