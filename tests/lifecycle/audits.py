@@ -25,6 +25,8 @@ def is_excused(world: World, result: Result) -> bool:
 
 def known_gap(world: World) -> str | None:
     site = world.site
+    if site.recovery and site.recovery.is_guarded and not site.recovery.has_begun:
+        return "the cluster is not restored yet"
     if site.recovery.has_begun if site.recovery else world.model.born > 0 and site.state is not State.EMPTY:
         return "the cluster was restored"
     if site.cluster.lost_nodes or (not site.recovery and len(site.cluster.answering) < len(site.cluster.nodes)):
@@ -35,7 +37,7 @@ def known_gap(world: World) -> str | None:
 def has_whole_history(world: World) -> bool:
     """Whether every node that has ever had the data still runs."""
     cluster = world.site.cluster
-    return world.model.born == 0 and len(cluster.healthy) == cluster.nodes_ever
+    return world.model.born == 0 and not world.site.recovery and len(cluster.healthy) == cluster.nodes_ever
 
 
 def run_audit(world: World, command: tuple[str, ...]) -> Result:

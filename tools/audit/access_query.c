@@ -21,6 +21,7 @@ struct log_search {
 	struct log_verifier verifier;
 	uint64_t first_us, records;
 	bool malformed;
+	bool is_torn;		   /* A copy ends in a partial block after its signed head. */
 	struct buffer *checkpoint; /* In the checkpoint log: the body of the anchored block. */
 	uint64_t altered_us;
 	bool signature_valid;
@@ -240,6 +241,10 @@ static bool verify_log(struct log_search *search, const struct log_anchor *ancho
 	log_verifier_init(&search->verifier, anchor, since_us);
 	if (!source_read(search->query->session, search->source, search->policy, since_us, on_segment, search))
 		return false;
+	/* A crash can tear the last write. No signature covers that, so search_log() reports a gap. */
+	search->is_torn = search->source->directory != NULL && search->verifier.has_tail &&
+			  search->verifier.last.after.sequence >= anchor->at.sequence;
+	search->verifier.has_tail &= !search->is_torn;
 	const enum log_verdict verdict = verdict_of(search);
 	if (verdict != LOG_INTACT)
 		add_finding(search, findings[verdict][0], findings[verdict][1]);
@@ -253,9 +258,13 @@ static bool may_store(const struct cluster_map *map, const struct policy *policy
 	const struct map_node *node = map_node_find(map, source->node);
 	struct site site;
 
-	/* The node may be gone, and its region too. */
-	return !map_site(map, source->place, &site) ||
-	       policy_may_store_on(policy, &site, node == NULL || node->encrypts);
+	if (!map_site(map, source->place, &site)) { /* Its region is gone, and may have had any tag. */
+		site = (struct site){ .place = *source->place };
+		for (unsigned i = 0; i < policy->store_in.count; i++)
+			if (policy->store_in.at[i].kind == SELECTOR_TAG)
+				return true;
+	}
+	return policy_may_store_on(policy, &site, node == NULL || node->encrypts);
 }
 
 /* `first` is an earlier value of query->matched. */
@@ -314,7 +323,7 @@ static bool search_log(struct access_query *query, struct log_source *source, co
 	else
 		note_trimmed(&search);
 	const struct log_header *last = &verifier->last.header;
-	if (source->directory != NULL && last->state == LOG_OPEN)
+	if (source->directory != NULL && (last->state == LOG_OPEN || search.is_torn))
 		add_gap(&search,
 			(struct gap){ "copy", "the copy was not made after a clean shutdown", last->time_us, 0 });
 	if (search.first_us == 0)
@@ -468,7 +477,8 @@ void access_query_search(struct access_query *query, struct log_source *source)
 	struct log_search node = { .query = query, .source = source, .policy = CHECKPOINT_LOG };
 	const uint64_t first = query->matched;
 	const size_t logs = json_array_size(query->logs);
-	const bool read = (source->gone_us == 0 || source->directory != NULL) && search_logs(&node);
+	const bool read = !source->has_encrypted_copy && (source->gone_us == 0 || source->directory != NULL) &&
+			  search_logs(&node);
 
 	source->unread =
 		!read && source->directory == NULL && query->matched == first && json_array_size(query->logs) == logs;
@@ -479,8 +489,10 @@ void access_query_search(struct access_query *query, struct log_source *source)
 	buffer_unref(node.checkpoint);
 }
 
-/* The target that has the node's log of the policy up to the latest time. NULL: none has it. */
-static const struct archived_node *best_copy(const struct archive *archive, uint64_t node, uint64_t policy)
+/* The target that covers the node's log of the policy up to the latest time, or NULL. One that only says that the log
+ * was handed over counts unless the caller `needs_blocks`. */
+static const struct archived_node *best_copy(
+	const struct archive *archive, uint64_t node, uint64_t policy, bool needs_blocks)
 {
 	const struct archived_node *best = NULL;
 
@@ -488,7 +500,9 @@ static const struct archived_node *best_copy(const struct archive *archive, uint
 		const struct archived_log *log =
 			copy->node == node && copy->index != NULL ? log_index_find(copy->index, policy) : NULL;
 
-		if (log != NULL && (best == NULL || log->through_us > log_index_find(best->index, policy)->through_us))
+		if (log == NULL || (needs_blocks && log->end.at.sequence == 0 && log->through_us == LOG_COMPLETE_US))
+			continue;
+		if (best == NULL || log->through_us > log_index_find(best->index, policy)->through_us)
 			best = copy;
 	}
 	return best;
@@ -525,15 +539,18 @@ static void search_copy(struct access_query *query, struct log_source *source)
 
 	for (const struct archived_log *log = index->logs; log < index->logs + index->count; log++) {
 		const struct log_search search = { query, source, .policy = log->end.policy };
+		const bool is_read = best_copy(source->archive, source->node, search.policy, true) == source->archived;
 
-		if (best_copy(source->archive, source->node, search.policy) != source->archived ||
+		if ((!is_read && best_copy(source->archive, source->node, search.policy, false) != source->archived) ||
 			(query->filter.policy != 0 && query->filter.policy != search.policy))
 			continue;
 		if (!verified)
 			readable = verify_index(&node, index);
 		verified = true;
-		if (!readable || !search_log(query, source, &log->end))
-			add_gap(&search, (struct gap){ "unreachable", source->why, 0, log->through_us });
+		if (!readable || (is_read && !search_log(query, source, &log->end)))
+			add_gap(&search,
+				(struct gap){ "unreachable", source->why, 0,
+					log->through_us == LOG_COMPLETE_US ? index->ledger.time_us : log->through_us });
 	}
 	if (!node.signature_valid)
 		mark_unsigned(query, first);
@@ -545,7 +562,7 @@ static void note_rest(
 {
 	const struct log_search search = { query, source, .policy = rules->id };
 
-	source->archived = best_copy(source->archive, source->node, rules->id);
+	source->archived = best_copy(source->archive, source->node, rules->id, false);
 	const uint64_t from_us =
 		source->archived != NULL ? log_index_find(source->archived->index, rules->id)->through_us : 0;
 	const uint64_t end_us = policy_end_us(query, source, rules->id);
@@ -580,10 +597,14 @@ void access_query_search_archive(struct access_query *query, struct log_source *
 	char why[sizeof(source->why)];
 
 	snprintf(why, sizeof(why), "%s",
-		query->ancestor != NULL ? "the node had not archived these records"
-		: source->gone_us != 0	? "pass a copy of its data directory with --copy"
-					: source->why);
+		query->ancestor != NULL	     ? "the node had not archived these records"
+		: source->has_encrypted_copy ? "these records are not archived"
+		: source->gone_us != 0	     ? "pass a copy of its data directory with --copy"
+					     : source->why);
 	source->archive = archive;
+	if (source->has_encrypted_copy)
+		add_gap(&node, (struct gap){ "copy", "the copy is encrypted, so it was not verified; omit --copy", 0,
+				       source->gone_us });
 	for (const struct archived_node *copy = archive->nodes; copy < archive->nodes + archive->count; copy++) {
 		source->archived = copy;
 		if (copy->node == source->node && copy->index == NULL)

@@ -28,6 +28,7 @@ struct log_source {
 	uint64_t gone_us;	 /* When it was decommissioned; 0 if it is in the cluster. */
 	struct ledger_head head; /* As meta keeps it. */
 	const char *directory;	 /* NULL: ask the node. */
+	bool has_encrypted_copy; /* Only the node has that copy's keys, so its archive is read instead. */
 	char why[192];		 /* Why the last read failed. */
 	bool unread;		 /* Nothing could be read from the node or a copy. */
 	/* While its archive is read: */
@@ -79,6 +80,7 @@ bool source_read(struct session *session, struct log_source *source, uint64_t po
 	source_segment_fn *fn, void *arg) MUST;
 bool source_ledger(struct session *session, struct log_source *source, struct chain *chain) MUST;
 int source_load_ledger(const struct invocation *invocation, const char *directory, struct chain *chain);
+bool source_is_encrypted(const char *directory); /* Whether any access log in this copy is. */
 /* Sets *incarnation to that of the node whose data directory this is a copy of. Returns an exit code. */
 int source_identify(const struct invocation *invocation, const char *directory, uint64_t *incarnation);
 

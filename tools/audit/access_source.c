@@ -90,6 +90,26 @@ bool source_list(struct session *session, struct log_source *source, struct list
 	return !answer.bad || malformed(source);
 }
 
+bool source_is_encrypted(const char *directory)
+{
+	/* ENVELOPE_MAGIC of storage/encryption/envelope.h, with which every encrypted segment begins. */
+	static const uint8_t magic[] = { 0xd0, 'E', 'N', 1 };
+	glob_t found = find_files(directory, "access/*/*.alog");
+	bool is_encrypted = false;
+
+	for (size_t i = 0; i < found.gl_pathc && !is_encrypted; i++) {
+		FILE *file = fopen(found.gl_pathv[i], "re");
+		uint8_t start[sizeof(magic)];
+
+		if (file == NULL) /* read_files() reports it. */
+			continue;
+		is_encrypted = fread(start, sizeof(start), 1, file) == 1 && memcmp(start, magic, sizeof(magic)) == 0;
+		fclose(file);
+	}
+	globfree(&found);
+	return is_encrypted;
+}
+
 static bool read_files(struct log_source *source, uint64_t policy, source_segment_fn *fn, void *arg)
 {
 	static uint8_t bytes[LOG_FILE_MAX];

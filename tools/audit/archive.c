@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/array.h"
+#include "replication/group/hlc.h"
 #include "tools/audit/cmd_audit.h"
 #include "tools/backup/task_call.h"
 #include "tools/cli/wait.h"
@@ -165,6 +166,48 @@ void archive_free(struct archive *archive)
 		free(archive->nodes[i].index);
 	free(archive->nodes);
 	free(archive->map);
+}
+
+/* An ancestor may outlive a successor. Its history then counts up to a restore that follows all its restored data. */
+static uint64_t succession_us(const struct ancestor *ancestor, const struct lineage *others, uint32_t count)
+{
+	uint64_t version = ancestor->version, time_us = ancestor->restored_us;
+
+	for (const struct lineage *other = others; other < others + count; other++) {
+		const struct ancestor *same = lineage_find(other, ancestor->cluster);
+
+		if (same != NULL && same->version > version)
+			version = same->version;
+	}
+	for (const struct lineage *other = others; other < others + count; other++) {
+		const struct ancestor *same = lineage_find(other, ancestor->cluster);
+
+		if (same != NULL && same->restored_us < time_us && same->restored_us >= version >> HLC_COUNTER_BITS)
+			time_us = same->restored_us;
+	}
+	return time_us;
+}
+
+void archive_lineage(struct session *session, struct lineage *lineage)
+{
+	*lineage = session->map->lineage;
+	if (lineage->count < 2)
+		return;
+	struct lineage *others = calloc(lineage->count, sizeof(*others));
+
+	if (others == NULL)
+		abort();
+	for (uint32_t i = 0; i < lineage->count; i++) {
+		struct archive archive = { .session = session, .cluster = lineage->at[i].cluster };
+
+		archive_load(&archive);
+		if (archive.map != NULL)
+			others[i] = archive.map->lineage;
+		archive_free(&archive);
+	}
+	for (uint32_t i = 0; i < lineage->count; i++)
+		lineage->at[i].restored_us = succession_us(&lineage->at[i], others, lineage->count);
+	free(others);
 }
 
 uint64_t archive_time_us(const struct archive *archive, uint64_t node)

@@ -30,6 +30,10 @@ struct archive {
 void archive_load(struct archive *archive);
 void archive_free(struct archive *archive);
 
+/* The session's lineage. A map dates every ancestor from its own cluster's restore; here an indirect one has the time
+ * at which its successor took over, if the successor's archived map says so. */
+void archive_lineage(struct session *session, struct lineage *lineage);
+
 /* When the node, or any node if it is 0, last stored an index. 0: never. */
 uint64_t archive_time_us(const struct archive *archive, uint64_t node);
 

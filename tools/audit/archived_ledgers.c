@@ -207,17 +207,30 @@ static void add_gap(json_t *gaps, const struct auditing *auditing, const char *n
 	json_array_append_new(gaps, gap);
 }
 
+static bool may_have_been_lost(const struct cluster_map *map, uint64_t node)
+{
+	for (uint32_t i = 0; map != NULL && i < map->former_count; i++)
+		if (map->formers[i].id == node)
+			return !map->formers[i].never_lost;
+	return false;
+}
+
 json_t *auditing_gaps(const struct auditing *own, enum audit_holes holes)
 {
 	json_t *gaps = json_array();
 
+	if (own->online && audit_lacks_predecessor(own->map))
+		add_gap(gaps, own, NULL, 0, 0, AUDIT_NOT_RESTORED_TEXT);
 	for (const struct auditing *auditing = own; auditing != NULL; auditing = auditing->next) {
-		if (auditing->ancestor == NULL && holes == AUDIT_HOLES_OF_RESTORES)
+		const bool takes_all = auditing->ancestor != NULL || holes == AUDIT_HOLES_ALL;
+
+		if (!takes_all && holes == AUDIT_HOLES_OF_RESTORES)
 			continue;
-		if (auditing->forgotten_us > own->since_us)
+		if (takes_all && auditing->forgotten_us > own->since_us)
 			add_gap(gaps, auditing, NULL, 0, auditing->forgotten_us, "meta forgets older removed nodes");
 		for (const struct audited *at = auditing->at; at < auditing->at + auditing->count; at++)
-			if (at->has_gap && at->gone_us > own->since_us)
+			if (at->has_gap && at->gone_us > own->since_us &&
+				(takes_all || may_have_been_lost(own->map, at->node)))
 				add_gap(gaps, auditing, at->chain.place.text, at->gap_from_us, at->gone_us, at->why);
 	}
 	return gaps;

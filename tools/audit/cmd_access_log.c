@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "policy/map/inventory.h"
 #include "policy/map/principal.h"
 #include "policy/map/subject.h"
 #include "tools/audit/access_query.h"
@@ -171,7 +172,8 @@ static int assign_copies(const struct invocation *invocation, struct sources *so
 		if (i == sources->count)
 			return fail(invocation, "DOM-D003", "--copy is not from a node of this cluster",
 				"pass the data directory of a node that `domctl audit heads` lists", "%s", directory);
-		sources->at[i].directory = directory;
+		sources->at[i].has_encrypted_copy = source_is_encrypted(directory);
+		sources->at[i].directory = sources->at[i].has_encrypted_copy ? NULL : directory;
 	}
 	return EXIT_OK;
 }
@@ -417,6 +419,7 @@ int access_search(struct access_query *query)
 	static struct sources sources;
 	const struct invocation *invocation = query->session->invocation;
 	const struct cluster_map *map = query->map = query->session->map;
+	struct lineage lineage;
 
 	query->logs = json_array();
 	query->gaps = json_array();
@@ -438,8 +441,11 @@ int access_search(struct access_query *query)
 		return code;
 	search_nodes(query, &sources);
 	note_holes(query);
-	for (uint32_t i = 0; i < map->lineage.count && code == EXIT_OK; i++)
-		code = search_ancestor(query, &sources, &map->lineage.at[i]);
+	if (audit_lacks_predecessor(map))
+		access_query_note_gap(query, "restored", AUDIT_NOT_RESTORED_TEXT, 0, query->now_us);
+	archive_lineage(query->session, &lineage);
+	for (uint32_t i = 0; i < lineage.count && code == EXIT_OK; i++)
+		code = search_ancestor(query, &sources, &lineage.at[i]);
 	return code;
 }
 
@@ -457,7 +463,9 @@ static int search(const struct invocation *invocation, struct access_query *quer
 
 	if (code != EXIT_OK)
 		return code;
-	if (!any_policy_logs(query->map) && json_array_size(query->logs) + json_array_size(query->findings) == 0)
+	if (!any_policy_logs(query->map) && !audit_lacks_predecessor(query->map) &&
+		!inventory_has_unrestored_policy(query->map) &&
+		json_array_size(query->logs) + json_array_size(query->findings) == 0)
 		return fail(invocation, "DOM-A042", "the cluster has no access logs",
 			"add `access_log: true` to a policy and run `domctl policy apply`",
 			"no policy sets access_log");

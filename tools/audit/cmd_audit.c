@@ -14,6 +14,7 @@
 
 #include "base/clock.h"
 #include "base/units.h"
+#include "policy/map/restore_table.h"
 #include "tools/audit/access_query.h"
 #include "tools/audit/archive.h"
 #include "tools/cli/errors.h"
@@ -225,6 +226,11 @@ int audit_parse_time(const struct invocation *invocation, const char *flag, uint
 	return EXIT_OK;
 }
 
+bool audit_lacks_predecessor(const struct cluster_map *map)
+{
+	return map->restores->awaits_restore && map->lineage.count == 0;
+}
+
 uint64_t audit_forgotten_us(const struct cluster_map *map)
 {
 	return map->former_count == MAP_FORMERS_MAX ? map->formers[0].gone_us : 0;
@@ -428,8 +434,9 @@ int auditing_begin(const struct invocation *invocation, struct auditing *auditin
 	if (code != EXIT_OK || !auditing->online)
 		return code;
 	auditing_add_archived(auditing);
-	for (uint32_t i = 0; i < auditing->map->lineage.count; i++) {
-		const struct ancestor *ancestor = &auditing->map->lineage.at[i];
+	archive_lineage(&auditing->session, &auditing->lineage);
+	for (uint32_t i = 0; i < auditing->lineage.count; i++) {
+		const struct ancestor *ancestor = &auditing->lineage.at[i];
 
 		if (ancestor->restored_us <= auditing->since_us)
 			continue;
@@ -471,7 +478,11 @@ int auditing_report_gaps(const struct invocation *invocation, const struct audit
 	json_t *gaps = auditing_gaps(auditing, holes);
 	const size_t count = json_array_size(gaps);
 
-	if (count > 0 && (invocation->output == OUTPUT_TABLE || invocation->output == OUTPUT_WIDE)) {
+	if (holes == AUDIT_HOLES_OF_RESTORES) {
+		json_decref(gaps);
+		gaps = auditing_gaps(auditing, AUDIT_HOLES_OF_LOSSES);
+	}
+	if (json_array_size(gaps) > 0 && (invocation->output == OUTPUT_TABLE || invocation->output == OUTPUT_WIDE)) {
 		fflush(stdout);
 		fputs("\nRecords may be missing:\n", stderr);
 		output_table(stderr, gaps, columns, false);
@@ -479,6 +490,9 @@ int auditing_report_gaps(const struct invocation *invocation, const struct audit
 	json_decref(gaps);
 	if (count == 0)
 		return EXIT_OK;
+	if (auditing->online && audit_lacks_predecessor(auditing->map))
+		return fail(invocation, "DOM-L002", "the ledgers do not cover the whole time",
+			"finish `domctl cluster restore`", AUDIT_NOT_RESTORED_TEXT);
 	return fail(invocation, "DOM-L002", "the ledgers do not cover the whole time",
 		"pass --since with a time after the gaps; if a backup target with their archives is missing, add it",
 		"%zu gap%s; `domctl audit verify -o json` has each node's", count, count == 1 ? "" : "s");

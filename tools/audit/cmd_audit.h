@@ -32,10 +32,12 @@ struct auditing {
 	const struct cluster_map *map;	  /* NULL offline, and for an ancestor whose map is not archived. */
 	const struct ancestor *ancestor;  /* NULL for the cluster itself, the only one with `session`. */
 	struct cluster_map *archived_map; /* Owns an ancestor's `map`. */
-	struct auditing *next;		  /* The next ancestor. */
+	struct lineage lineage; /* Of the cluster itself, from archive_lineage(). `ancestor` points into it. */
+	struct auditing *next;	/* The next ancestor. */
 };
-/* Which gaps make an answer incomplete. `audit verify` and a proof name each removed node that they leave out. */
-enum audit_holes { AUDIT_HOLES_ALL, AUDIT_HOLES_OF_RESTORES };
+/* Which gaps make an answer incomplete. `audit verify` and a proof name each removed node that they leave out, and
+ * print the gap of one that was lost. */
+enum audit_holes { AUDIT_HOLES_ALL, AUDIT_HOLES_OF_RESTORES, AUDIT_HOLES_OF_LOSSES };
 enum audit_source {
 	AUDIT_FILES_OR_CLUSTER, /* the files that the arguments name, or without any the cluster */
 	AUDIT_CLUSTER_AND_FILES /* the second argument and those behind it: of nodes that have left it */
@@ -52,6 +54,9 @@ void auditing_judge(const struct auditing *auditing, struct audited *audited);
 void auditing_compare_rules(struct auditing *auditing);
 struct audited *auditing_add(struct auditing *auditing);    /* NULL: it is full. */
 uint64_t audit_forgotten_us(const struct cluster_map *map); /* As auditing.forgotten_us. */
+/* Whether the cluster awaits a restore, and knows nothing yet of the cluster whose records it will answer for. */
+bool audit_lacks_predecessor(const struct cluster_map *map);
+#define AUDIT_NOT_RESTORED_TEXT "the cluster is not restored yet, so its predecessor's records are unknown"
 /* Leaves *time_us alone if the flag is not given. A date is a whole day in UTC, so --until includes it. Returns an exit
  * code. */
 int audit_parse_time(const struct invocation *invocation, const char *flag, uint64_t now_us, uint64_t *time_us);

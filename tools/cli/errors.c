@@ -268,10 +268,10 @@ const struct error_code error_codes[] = {
 		"under some names, and no record of erasing them. Look for typing errors and lost leading zeros." },
 	{ "DOM-A040", EXIT_CHECK, "an access log failed verification",
 		"Keep the node's data directory, and find out who had access to it. truncated, rewritten: the\n"
-		"log does not contain its signed head. missing, damaged: files were deleted or corrupted; a\n"
-		"copy made after a crash can end in a damaged block. signature: the head is not signed by a\n"
-		"trusted certificate of the node; pass older CAs with --cas. altered: after a restart, the\n"
-		"node found its logs changed. Use --since to examine only later records." },
+		"log does not contain its signed head. missing, damaged: files were deleted or corrupted.\n"
+		"signature: the head is not signed by a trusted certificate of the node; pass older CAs with\n"
+		"--cas. altered: after a restart, the node found its logs changed. Use --since to examine only\n"
+		"later records." },
 	{ "DOM-A041", EXIT_PARTIAL, "the access log may be incomplete",
 		"The records shown are authentic, but others may exist. unreachable, decommissioned: pass a\n"
 		"copy of the node's data directory with --copy. trimmed: raise keep or size in access_log.\n"

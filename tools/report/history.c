@@ -352,6 +352,9 @@ static int compare_versions(const void *a, const void *b)
 void history_read(struct history *history, const struct auditing *auditing, struct report *report)
 {
 	*history = (struct history){ 0 };
+	if (auditing->online && audit_lacks_predecessor(auditing->map))
+		report_add_gap(report, (struct report_gap){ "restored", true, { 0, report->created_us }, NULL },
+			"The database has not been restored yet, so nothing is known of the earlier one.");
 	for (const struct auditing *cluster = auditing; cluster != NULL; cluster = cluster->next) {
 		for (const struct audited *node = cluster->at; node < cluster->at + cluster->count; node++)
 			read_node((struct replay){

@@ -84,6 +84,8 @@ static int set_up(void **state)
 	memset(&f, 0, sizeof(f));
 	assert_true(place_parse("eu/de/a/n1", &f.place, NULL));
 	f.policy = (struct policy){ .name = "eu", .id = POLICY, .changed_us = AT(100), .access_log_keep_s = KEEP_S };
+	f.policy.store_in.count = 1;
+	assert_true(selector_parse("eu", &f.policy.store_in.at[0], NULL));
 	f.map = (struct cluster_map){
 		.policies = &f.policy, .policy_count = 1, .versions = f.versions, .version_max = MAP_VERSIONS_MAX
 	};
@@ -144,6 +146,26 @@ static void test_the_time_after_the_last_upload_is_a_gap(void **state)
 	f.query.filter.until_us = AT(399);
 	search();
 	assert_int_equal(json_array_size(f.query.gaps), 0);
+}
+
+static void test_a_log_that_was_handed_over_has_no_gap(void **state)
+{
+	(void)state;
+	f.index.logs[0].through_us = LOG_COMPLETE_US;
+	f.target_answers = false; /* It has no block, and may not even hold the policy. */
+	search();
+	assert_int_equal(json_array_size(f.query.gaps), 0);
+}
+
+static void test_a_removed_region_has_gaps_only_in_policies_that_it_may_have_stored(void **state)
+{
+	(void)state;
+	assert_true(selector_parse("us", &f.policy.store_in.at[0], NULL));
+	search();
+	assert_int_equal(json_array_size(f.query.gaps), 0);
+	f.policy.store_in.at[0].kind = SELECTOR_TAG;
+	search();
+	assert_gap(1, "decommissioned", AT(400), AT(500));
 }
 
 static void test_an_unreachable_node_has_a_gap_until_now(void **state)
@@ -214,6 +236,8 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		TEST(test_the_time_after_the_last_upload_is_a_gap),
+		TEST(test_a_log_that_was_handed_over_has_no_gap),
+		TEST(test_a_removed_region_has_gaps_only_in_policies_that_it_may_have_stored),
 		TEST(test_an_unreachable_node_has_a_gap_until_now),
 		TEST(test_a_node_without_archive_or_head_is_one_gap),
 		TEST(test_an_unreadable_archive_covers_nothing),
