@@ -2,9 +2,12 @@
 import signal
 from contextlib import closing
 from dataclasses import dataclass
+from functools import partial
+
+import domicile
 
 from absences import check_backups_of_unfilled, check_table, own_backups
-from administration import approve_proposals, no_way_out, persist, read_placement, read_rules, settle
+from administration import approve_proposals, insist, no_way_out, persist, read_placement, read_rules, settle
 from application import Connection, Refusal
 from audits import check_audits
 from bank import banking, check_accounts, lose_accounts, policy_of, resume_banking
@@ -128,6 +131,31 @@ def restore_beside_bank(world: World, loss: Loss, timeout: float | None) -> Resu
     return result
 
 
+def check_sign_ups(world: World, loss: Loss) -> None:
+    """A directory that has kept its quorum knows every subject and alias, so a spared home takes new ones."""
+    rules, native = world.model.rules, world.site.application.native
+    homes = sorted(loss.spared & set(rules.homes))
+    if not homes or world.features.directory not in loss.spared:
+        return
+    regions, subject = rules.store_in[homes[0]], f"cust/newcomer-{len(world.model.history)}"
+
+    def takes_alias(client: domicile.Client, alias: str | bytes) -> bool:
+        try:
+            client.alias_set(alias, subject)
+        except domicile.ConflictError:
+            return False
+        return True
+
+    native.call(regions, "sign-up", subject, lambda client: client.put(f"{subject}/name", "New", home=homes[0]))
+    if not native.call(regions, "claim", subject, partial(takes_alias, alias=subject)):
+        world.report(Invariant.CONTAINED, "a new alias is refused although its directory is intact", subject)
+    for account in world.accounts:
+        if account.home in loss.emptied and not account.is_closed and native.call(
+                regions, "claim", subject, partial(takes_alias, alias=account.alias)):
+            world.report(Invariant.WHOLE, "an alias of a lost home gets a second owner", account.subject)
+    insist(world.site, "subject", "erase", subject, "--as-region", min(regions))
+
+
 def restore_in_part(world: World, loss: Loss, lacks: str) -> None:
     """The survivors' policies return in any case, and the lost ones stay unfilled."""
     site, cluster = world.site, world.site.cluster
@@ -148,6 +176,7 @@ def restore_in_part(world: World, loss: Loss, lacks: str) -> None:
         site.lost_policies = site.lost_policies | (loss.emptied & set(rules.homes))
     check_table(world, result, missing=site.expectations.unfilled, present=loss.spared - {"meta"})
     check_state(world)
+    check_sign_ups(world, loss)
     check_backups_of_unfilled(world, loss.earlier_backups)
     check_fenced_nodes(world, loss.victims)
     for volume in volumes:
