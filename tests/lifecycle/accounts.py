@@ -1,5 +1,6 @@
 """An account of bank.py, and the model of what it may hold. Only one thread uses an account at a time."""
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass, field
 
 from rules import REGULAR
@@ -68,18 +69,27 @@ class Account:
         self.most += DEPOSIT
         self.most_ever = max(self.most_ever, self.most)
 
-    def deposit_by(self, teller: Teller, request: Callable[[], int | None]) -> None:
-        """The request returns the balance before the deposit."""
+    @contextmanager
+    def depositing(self) -> Iterator[None]:
         try:
-            before = request()
+            yield
         except Refused as refusal:
             if refusal.maybe_applied:
                 self.doubts += 1
                 self.raise_most()
             raise
-        self.observe(teller, before, f"a deposit of {DEPOSIT} leaves {(before or 0) + DEPOSIT}")
         self.least += DEPOSIT
         self.raise_most()
+
+    def deposit_by(self, teller: Teller, request: Callable[[], int | None]) -> None:
+        """The request returns the balance before the deposit."""
+        with self.depositing():
+            before = request()
+            self.observe(teller, before, f"a deposit of {DEPOSIT} leaves {(before or 0) + DEPOSIT}")
+
+    def pay(self, teller: Teller) -> None:
+        with self.depositing():
+            teller.pay(self.key, DEPOSIT)
 
     def add(self, teller: Teller) -> None:
         self.deposit_by(teller, lambda: teller.add(self.key, DEPOSIT) - DEPOSIT)
@@ -121,5 +131,5 @@ class Account:
     @property
     def requests(self) -> list[Callable[[Teller], None]]:
         """Besides `add`."""
-        return [self.read, self.update, self.reopen, self.find, self.redeem_voucher,
+        return [self.read, self.update, self.pay, self.reopen, self.find, self.redeem_voucher,
                 *([self.log_in] if self.home else [])]

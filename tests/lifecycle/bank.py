@@ -77,7 +77,7 @@ def tellers_of(world: World, account: Account) -> Iterator[list[Teller]]:
     allowed = rules_of(world).store_in[policy_of(world, account)]
     region = min((region for region in PLACES if region in allowed), key=lambda region: region not in answering)
     with closing(RedisTeller(application, region, account.home)) as redis:
-        yield [NativeTeller(application, region, account.home, world.site.drivers), redis,
+        yield [NativeTeller(application, region, account.home, world.site.drivers, world.has_level_5), redis,
                HttpTeller(application, region, account.home)]
 
 

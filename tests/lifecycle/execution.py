@@ -6,6 +6,7 @@ from absences import check_stand_ins, check_status, lacking_targets
 from administration import read_placement, start_serving
 from audits import check_audits
 from bank import banking, check_accounts, open_accounts
+from bookings import keep_diary
 from buckets import Bucket
 from copies import check_damage_logs, compare_copies
 from diagnosis import await_diagnosis, check_verdicts
@@ -59,6 +60,7 @@ def perform(world: World, step: Step) -> None:
         check_outage(world)
     if world.site.state is State.SERVING:
         change_keys(world)
+    keep_diary(world, step.name)
     check_all(world, scans=step.name not in WITHOUT_SCAN)
     check_damage_logs(world)
     check_stand_ins(world)

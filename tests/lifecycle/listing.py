@@ -59,6 +59,14 @@ def check_export(world: World, subject: str) -> None:
     check_rows(world, rows, keys, "exported")
 
 
+def check_txn_range(world: World, subject: str) -> None:
+    keys, reverse = keys_under(subject + "/"), len(world.model.history) % 2 == 0
+    rows = world.site.application.native.call(
+        world.model.regions_of(keys[0]), "range read", subject,
+        lambda client: client.transaction(lambda txn: txn.scan(subject + "/", reverse=reverse)))
+    check_rows(world, rows, sorted(keys, reverse=reverse), "read as a range")
+
+
 def check_listings(world: World) -> None:
     """Not during a restore, which can give a subject a home at any time."""
     rules = world.model.rules
@@ -74,3 +82,5 @@ def check_listings(world: World) -> None:
     for subject in world.model.homes:
         if available(world, to_read(world, f"{subject}/p")):
             check_export(world, subject)
+            if world.has_level_5:
+                check_txn_range(world, subject)

@@ -47,6 +47,10 @@ class Teller(ABC):
     def add(self, key: str, amount: int) -> int:
         """Returns the sum."""
 
+    def pay(self, key: str, amount: int) -> None:
+        """Adds without learning the sum."""
+        self.add(key, amount)
+
     @abstractmethod
     def read(self, key: str) -> int | None: ...
 
@@ -93,9 +97,10 @@ class Drivers:
 class NativeTeller(Teller):
     port = "native"
 
-    def __init__(self, application: Application, region: str, home: str | None, drivers: Drivers) -> None:
+    def __init__(self, application: Application, region: str, home: str | None, drivers: Drivers,
+                 has_level_5: bool) -> None:
         super().__init__(application, region, home)
-        self.drivers = drivers
+        self.drivers, self.has_level_5 = drivers, has_level_5
 
     def call(self, operation: Callable[[domicile.Client], Result]) -> Result:
         try:
@@ -105,6 +110,17 @@ class NativeTeller(Teller):
 
     def add(self, key: str, amount: int) -> int:
         return self.call(lambda client: client.add(key, amount, home=self.home, timeout=REQUEST_S))
+
+    def pay(self, key: str, amount: int) -> None:
+        if not self.has_level_5:
+            return super().pay(key, amount)
+
+        def change(transaction: domicile.Transaction) -> None:
+            if self.home:
+                transaction.scan(key, keys_only=True)
+            transaction.add(key, amount)
+
+        self.call(lambda client: client.transaction(change, home=self.home, timeout=REQUEST_S))
 
     def read(self, key: str) -> int | None:
         return number(self.call(lambda client: client.get(key, timeout=REQUEST_S)))

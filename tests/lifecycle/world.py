@@ -10,6 +10,7 @@ from application import Application
 from buckets import Bucket, Finding
 from consumer import Consumer
 from crowd import Crowd
+from diary import Diary
 from expectations import Expectations
 from model import Model, Values
 from network import FaultyLinks
@@ -67,6 +68,7 @@ class Site:
     application: Application
     expectations: Expectations
     drivers: Drivers
+    diary: Diary
     state: State = State.EMPTY
     restore: RunningRestore | None = None
     recovery: Recovery | None = None
@@ -96,6 +98,8 @@ class World:
     # The key files of the targets whose key has been rotated.
     key_files: dict[str, str] = field(default_factory=dict)
     accounts: list[Account] = field(default_factory=list)
+    # Each cluster's diary shares its history.
+    diaries: Diary = field(default_factory=Diary)
     clusters_ever: int = 0
     audits_run: int = 0
     changes_disks: bool = False
@@ -155,7 +159,7 @@ class World:
             cluster.links = FaultyLinks(cluster, self.network_faults)
         application = Application(cluster, expectations, parent.application.password if parent else "none")
         self.sites.append(Site(cluster, copy.deepcopy(parent.model) if parent else Model(), application, expectations,
-                               Drivers(application)))
+                               Drivers(application), self.diaries.successor()))
         if parent:
             application.token = parent.application.token
             self.model.start_empty()
