@@ -111,7 +111,7 @@ func (r *reply) failure(ctx context.Context) error {
 	case ErrConflict:
 		e.Key, e.Version = r.key(0), uint64(r.result.version)
 	case ErrOutOfBounds:
-		e.Counter = r.counter()
+		e.Key, e.Counter = r.key(0), r.counter()
 	case ErrCancelled, ErrUnknownOutcome:
 		e.cause = ctx.Err()
 	}

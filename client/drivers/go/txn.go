@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"hash/maphash"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -30,14 +31,16 @@ type Txn struct {
 	openReads atomic.Int32 // Including those that wait for mu.
 	returned  atomic.Bool  // Like ended, for other transactions, which must not wait for mu.
 
-	mu       sync.Mutex
-	ended    bool
-	reads    map[string]Entry
-	instants int                  // The reads have seen at most one state of the keys unless this exceeds 1.
-	expected map[expectation]bool // The arguments of Expect.
-	writes   map[string]txnWrite
-	aliases  map[txnAlias]int64 // The expiry time in milliseconds, or aliasReleased.
-	err      error              // A reason not to commit.
+	mu        sync.Mutex
+	ended     bool
+	reads     map[string]Entry
+	ranges    []byte               // The conditions of all scans.
+	instants  int                  // The reads have seen at most one state of the keys unless this exceeds 1.
+	expected  map[expectation]bool // The arguments of Expect.
+	writes    map[string]txnWrite
+	additions map[string][]txnAddition
+	aliases   map[txnAlias]int64 // The expiry time in milliseconds, or aliasReleased.
+	err       error              // A reason not to commit.
 }
 
 // A key that is both read and passed to Expect may have two expectations, and then conflicts.
@@ -80,14 +83,15 @@ func (c *Client) Transaction(ctx context.Context, fn func(*Txn) error, opts ...O
 	var readBefore []string
 	for backoff := firstBackoff; ; {
 		t := &Txn{
-			ctx:      ctx,
-			client:   c,
-			options:  o,
-			turn:     place,
-			reads:    map[string]Entry{},
-			expected: map[expectation]bool{},
-			writes:   map[string]txnWrite{},
-			aliases:  map[txnAlias]int64{},
+			ctx:       ctx,
+			client:    c,
+			options:   o,
+			turn:      place,
+			reads:     map[string]Entry{},
+			expected:  map[expectation]bool{},
+			writes:    map[string]txnWrite{},
+			additions: map[string][]txnAddition{},
+			aliases:   map[txnAlias]int64{},
 		}
 		place.attempt.Store(t)
 		result, conflict, err := t.attempt(fn, readBefore)
@@ -190,14 +194,27 @@ func (t *Txn) Get(key string) ([]byte, error) {
 }
 
 // GetMany is like Get for several keys at once. The value of an absent key is nil.
-func (t *Txn) GetMany(keys ...string) ([][]byte, error) {
+func (t *Txn) GetMany(keys ...string) (values [][]byte, err error) {
+	err = t.read(func() error {
+		values, err = t.values(keys)
+		return err
+	})
+	return values, err
+}
+
+// read runs a request under the lock, and counts it as open meanwhile.
+func (t *Txn) read(request func() error) error {
 	t.openReads.Add(1)
 	defer t.openReads.Add(-1)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.ended {
-		return nil, closedError("transaction")
+		return closedError("transaction")
 	}
+	return request()
+}
+
+func (t *Txn) values(keys []string) ([][]byte, error) {
 	var missing []string
 	for _, key := range keys {
 		if _, known := t.lookup(key); !known {
@@ -215,7 +232,11 @@ func (t *Txn) GetMany(keys ...string) ([][]byte, error) {
 		if entry.Large {
 			return nil, &Error{Status: ErrTooLarge, Message: "a value exceeds 1 MiB; use Download"}
 		}
-		values[i] = clone(entry.Value)
+		value, err := t.afterAdditions(key, entry.Value)
+		if err != nil {
+			return nil, err
+		}
+		values[i] = value
 	}
 	return values, nil
 }
@@ -367,7 +388,7 @@ func (t *Txn) fetch(keys []string, atOneInstant bool) (err error) {
 }
 
 func (t *Txn) hasWrites() bool {
-	return len(t.writes) > 0 || len(t.aliases) > 0
+	return len(t.writes) > 0 || len(t.additions) > 0 || len(t.aliases) > 0
 }
 
 func (t *Txn) commit() (WriteResult, error) {
@@ -394,16 +415,17 @@ func (t *Txn) build(a *arena, expected map[expectation]bool) *C.dom_txn {
 	for e := range expected {
 		C.dom_txn_expect(txn, a.key(e.key), C.uint64_t(e.version))
 	}
+	if len(t.ranges) > 0 {
+		C.dom_txn_expect_range(txn, a.bytes(t.ranges))
+	}
 	return txn
 }
 
-func (t *Txn) startCommit(a *arena, o *C.dom_options) *C.dom_call {
-	txn := t.build(a, t.conditions())
-	if txn == nil {
-		return nil
-	}
+// addWrites adds the puts, deletions and additions of the keys with a prefix.
+func (t *Txn) addWrites(a *arena, txn *C.dom_txn, prefix string) {
 	for key, write := range t.writes {
 		switch {
+		case !strings.HasPrefix(key, prefix):
 		case write.value == nil:
 			C.dom_txn_delete(txn, a.key(key))
 		case write.ownExpiry:
@@ -412,6 +434,22 @@ func (t *Txn) startCommit(a *arena, o *C.dom_options) *C.dom_call {
 			C.dom_txn_put(txn, a.key(key), a.bytes(write.value))
 		}
 	}
+	for key, additions := range t.additions {
+		if !strings.HasPrefix(key, prefix) {
+			continue
+		}
+		for _, add := range additions {
+			C.dom_txn_add(txn, a.key(key), C.int64_t(add.amount), C.int64_t(add.low), C.int64_t(add.high))
+		}
+	}
+}
+
+func (t *Txn) startCommit(a *arena, o *C.dom_options) *C.dom_call {
+	txn := t.build(a, t.conditions())
+	if txn == nil {
+		return nil
+	}
+	t.addWrites(a, txn, "")
 	for name, expiry := range t.aliases {
 		if expiry != aliasReleased {
 			C.dom_txn_alias_set_expiring(txn, a.key(name.alias), a.key(name.subject), C.int64_t(expiry))
@@ -422,8 +460,11 @@ func (t *Txn) startCommit(a *arena, o *C.dom_options) *C.dom_call {
 	return C.dom_txn_commit(txn, o)
 }
 
-// validate checks versions. Unlike a commit, it needs no write access.
+// validate checks versions and ranges. Unlike a commit, it needs no write access.
 func (t *Txn) validate(expected map[expectation]bool) error {
+	if len(expected) == 0 && len(t.ranges) == 0 {
+		return nil
+	}
 	_, err := do(t.ctx, t.client, collect([]Option{t.forReads}), func(a *arena, o *C.dom_options) *C.dom_call {
 		if txn := t.build(a, expected); txn != nil {
 			return C.dom_txn_check(txn, o)

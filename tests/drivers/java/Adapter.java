@@ -10,6 +10,7 @@ import domicile.EraseMode;
 import domicile.Feed;
 import domicile.FeedEvent;
 import domicile.Feeds;
+import domicile.KeyRange;
 import domicile.Located;
 import domicile.Option;
 import domicile.ReadLevel;
@@ -88,7 +89,7 @@ final class Adapter {
                 request.answer("version", conflict.version()).answer("key", conflict.key());
             }
             if (error instanceof DomicileException.OutOfBounds refusal) {
-                request.answer("counter", Long.toString(refusal.value()));
+                request.answer("counter", Long.toString(refusal.value())).answer("key", refusal.key());
             }
             return typeName(error);
         }
@@ -334,6 +335,22 @@ final class Adapter {
                 .toList());
     }
 
+    private static void addStep(Transaction txn, Bytes key, long[] numbers) {
+        if (numbers.length == 1) {
+            txn.add(key, numbers[0]);
+        } else {
+            txn.add(key, numbers[0], numbers[1], numbers[2]);
+        }
+    }
+
+    private static KeyRange range(String[] parts) {
+        KeyRange range = KeyRange.of(Request.unhex(parts[1]))
+                .start(Request.unhex(parts[2])).end(Request.unhex(parts[3]));
+        range = parts[4].equals("0") ? range : range.limit(Integer.parseInt(parts[4]));
+        range = parts[5].equals("1") ? range.reverse() : range;
+        return parts[6].equals("1") ? range.keysOnly() : range;
+    }
+
     private Void steps(Transaction txn) {
         List<Optional<Bytes>> reads = new ArrayList<>();
         request.answer("attempts", ++attempts).answer("reads", reads);
@@ -350,6 +367,10 @@ final class Adapter {
                         parts.length > 3 ? Instant.ofEpochMilli(Long.parseLong(parts[3])) : Instant.MAX);
                 case "alias_delete" -> txn.deleteAlias(key, Request.unhex(parts[2]));
                 case "expect" -> txn.expect(key, Long.parseUnsignedLong(parts[2]));
+                case "add" -> addStep(txn, key, Stream.of(parts).skip(2).mapToLong(Long::parseLong).toArray());
+                case "scan" -> txn.scan(range(parts)).forEach(entry -> reads.add(Optional.of(
+                        Request.unhex(Request.encode(entry.key()) + "3d" + Request.encode(entry.value())))));
+                case "delete_prefix" -> reads.add(Optional.of(Bytes.of("" + txn.deletePrefix(range(parts)))));
                 case "append" -> {
                     reads.add(txn.get(key));
                     txn.put(key, Request.unhex(Request.encode(txn.get(key).orElse(Bytes.EMPTY)) + parts[2]));

@@ -16,6 +16,7 @@ const hex = (bytes) => (bytes === null ? '-' : Buffer.from(bytes).toString('hex'
 const list = (text) => (text ? text.split(',') : []);
 const optional = (convert, text) => (text === undefined ? undefined : convert(text));
 const flag = (text) => optional((given) => given === '1', text);
+const integer = (text) => (Number.isSafeInteger(Number(text)) ? Number(text) : BigInt(text));
 const rowText = ({ key = '', value = null, version }) => `${hex(key)}:${hex(value)}:${version}`;
 const subjectText = ({ subject, home }) => `${hex(subject)}:${home}`;
 
@@ -79,6 +80,10 @@ function subjectFields(subject) {
 	return { state: subject?.state ?? 'none', home: subject?.home ?? '', destination: subject?.destination ?? '' };
 }
 
+function rangeOf([, start, end, limit, reverse]) {
+	return { start: unhex(start), end: unhex(end), limit: Number(limit) || undefined, reverse: flag(reverse) };
+}
+
 async function runStep(client, txn, step, reply) {
 	const [action, ...parts] = step.split(':');
 	const [key, value] = parts.map(unhex);
@@ -91,6 +96,13 @@ async function runStep(client, txn, step, reply) {
 	case 'alias_set': return txn.setAlias(key, value, { expiresAt: optional(Number, parts[2]) });
 	case 'alias_delete': return txn.deleteAlias(key, value);
 	case 'expect': return txn.expect(key, BigInt(parts[1]));
+	case 'add':
+		return txn.add(key, integer(parts[1]), { min: optional(integer, parts[2]), max: optional(integer, parts[3]) });
+	case 'delete_prefix': return reply.reads.push(hex(String(await txn.deletePrefix(key, rangeOf(parts)))));
+	case 'scan': {
+		const rows = await txn.scan(key, { ...rangeOf(parts), keysOnly: flag(parts[5]) });
+		return reply.reads.push(...rows.map((row) => hex(row.key) + hex('=') + hex(row.value)));
+	}
 	case 'contend': return client.put(key, value);
 	case 'interfere': return reply.attempts === 1 && client.put(key, value);
 	case 'append': {
@@ -153,8 +165,7 @@ const operations = {
 		client.compareAndSet(unhex(key), BigInt(version), unhex(value), options),
 	async add(client, { key, amount, min, max }, options) {
 		const bounds = { min: optional(BigInt, min), max: optional(BigInt, max) };
-		const by = Number.isSafeInteger(Number(amount)) ? Number(amount) : BigInt(amount);
-		return { counter: await client.add(unhex(key), by, { ...options, ...bounds }) };
+		return { counter: await client.add(unhex(key), integer(amount), { ...options, ...bounds }) };
 	},
 	async delete(client, { key }, options) {
 		return { existed: Number((await client.delete(unhex(key), options)).existed) };

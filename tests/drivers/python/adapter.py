@@ -104,7 +104,7 @@ class Request:
         if isinstance(error, domicile.ConflictError):
             self.reply.update({"key": error.key} if error.key else {}, version=error.version)
         if isinstance(error, domicile.OutOfBoundsError):
-            self.reply.update(counter=error.value)
+            self.reply.update(counter=error.value, key=error.key)
         if isinstance(error, domicile.Error) and error.receipt:
             self.reply.update(receipt=error.receipt.encode())
 
@@ -230,7 +230,9 @@ class Request:
         if action == "expect":
             return txn.expect(bytes.fromhex(words[0]), int(words[1]))
         if action == "add":
-            return txn.add(bytes.fromhex(words[0]), int(words[1]), min=int(words[2]) if words[2:] else None)
+            return txn.add(bytes.fromhex(words[0]), int(words[1]), **dict(zip(("min", "max"), map(int, words[2:]))))
+        if action in ("scan", "delete_prefix"):
+            return await self.range_step(txn, action, *words)
         if action == "alias_set" and len(words) == 3:
             return txn.alias_set(*map(bytes.fromhex, words[:2]), expires_at=int(words[2]) / 1000)
         arguments, reads = [bytes.fromhex(word) for word in words], self.reply["reads"]
@@ -242,16 +244,22 @@ class Request:
             txn.put(*arguments, keep_ttl=True)
         elif action == "get_many":
             reads += await result(txn.get_many(arguments))
-        elif action == "scan":
-            reads += [entry.value for entry in await result(txn.scan(arguments[0]))]
-        elif action == "delete_prefix":
-            await result(txn.delete_prefix(arguments[0]))
         elif action in ("put", "delete", "alias_set", "alias_delete"):
             getattr(txn, action)(*arguments)
         elif action == "contend" or (action == "interfere" and self.reply["attempts"] == 1):
             await result(self.db.put(*arguments))
         elif action == "throw":
             raise RuntimeError("the transaction's function failed")
+
+    async def range_step(self, txn: Any, action: str, prefix: str, start: str, end: str, limit: str, reverse: str,
+                         keys_only: str) -> None:
+        bounds = {"start": bytes.fromhex(start), "end": bytes.fromhex(end), "reverse": reverse == "1"}
+        arguments = bytes.fromhex(prefix), int(limit) or None
+        if action == "delete_prefix":
+            self.reply["reads"].append(b"%d" % await result(txn.delete_prefix(*arguments, **bounds)))
+        else:
+            entries = await result(txn.scan(*arguments, keys_only=keys_only == "1", **bounds))
+            self.reply["reads"] += [entry.key + b"=" + entry.value for entry in entries]
 
     async def session_new(self, session: str, token: bytes | None = None) -> None:
         sessions[session] = domicile.Session(token)

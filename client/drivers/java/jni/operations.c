@@ -75,24 +75,20 @@ jlong NATIVE(erase, jlong client, jbyteArray key_array, jint flags, jobject opti
 		&args, args.failed ? NULL : dom_erase(to_pointer(client), key, (unsigned)flags, &args.options));
 }
 
-jlong NATIVE(commit, jlong client, jobjectArray expected_arrays, jlongArray version_array, jobjectArray key_arrays,
-	jobjectArray value_arrays, jlongArray expiry_array, jobjectArray alias_arrays, jlongArray alias_expiry_array,
-	jobject options)
+/* Starts a transaction with its puts, deletions and additions. NULL: no memory. */
+static dom_txn *new_txn(struct arguments *args, jlong client, jobjectArray key_arrays, jobjectArray value_arrays,
+	jlongArray expiry_array, jobjectArray counter_arrays, jlongArray addition_array)
 {
-	struct arguments args = arguments_begin(env, options);
-	const dom_bytes *expected = copy_arrays(&args, expected_arrays);
-	const jlong *versions = copy_longs(&args, version_array);
-	const dom_bytes *keys = copy_arrays(&args, key_arrays);
-	const dom_bytes *values = copy_arrays(&args, value_arrays);
-	const jlong *expiries_ms = copy_longs(&args, expiry_array);
-	const dom_bytes *aliases = copy_arrays(&args, alias_arrays);
-	const jlong *alias_expiries_ms = copy_longs(&args, alias_expiry_array);
-	dom_txn *txn = args.failed ? NULL : dom_txn_new(to_pointer(client));
+	JNIEnv *env = args->env;
+	const dom_bytes *keys = copy_arrays(args, key_arrays);
+	const dom_bytes *values = copy_arrays(args, value_arrays);
+	const jlong *expiries_ms = copy_longs(args, expiry_array);
+	const dom_bytes *counters = copy_arrays(args, counter_arrays);
+	const jlong *addition = copy_longs(args, addition_array);
+	dom_txn *txn = args->failed ? NULL : dom_txn_new(to_pointer(client));
 
 	if (txn == NULL)
-		return arguments_end(&args, NULL);
-	for (jsize i = 0, count = (*env)->GetArrayLength(env, expected_arrays); i < count; i++)
-		dom_txn_expect(txn, expected[i], (uint64_t)versions[i]);
+		return NULL;
 	for (jsize i = 0, count = (*env)->GetArrayLength(env, key_arrays); i < count; i++) {
 		if (values[i].data == NULL)
 			dom_txn_delete(txn, keys[i]);
@@ -101,14 +97,57 @@ jlong NATIVE(commit, jlong client, jobjectArray expected_arrays, jlongArray vers
 		else
 			dom_txn_put_expiring(txn, keys[i], values[i], expiries_ms[i]);
 	}
+	for (jsize i = 0, count = (*env)->GetArrayLength(env, counter_arrays); i < count; i++, addition += 3)
+		dom_txn_add(txn, counters[i], addition[0], addition[1], addition[2]);
+	return txn;
+}
+
+jlong NATIVE(txnScan, jlong client, jobjectArray key_arrays, jobjectArray value_arrays, jlongArray expiry_array,
+	jobjectArray counter_arrays, jlongArray addition_array, jbyteArray prefix, jbyteArray start, jbyteArray end,
+	jint limit, jint flags, jobject options)
+{
+	struct arguments args = arguments_begin(env, options);
+	const dom_range range = {
+		.size = sizeof(range),
+		.prefix = copy_bytes(&args, prefix),
+		.start = copy_bytes(&args, start),
+		.end = copy_bytes(&args, end),
+		.limit = (uint32_t)limit,
+		.flags = (uint32_t)flags,
+	};
+	dom_txn *txn = new_txn(&args, client, key_arrays, value_arrays, expiry_array, counter_arrays, addition_array);
+	const dom_call *call = txn == NULL ? NULL : dom_txn_scan(txn, &range, &args.options);
+
+	dom_txn_free(txn);
+	return arguments_end(&args, call);
+}
+
+jlong NATIVE(commit, jlong client, jobjectArray expected_arrays, jlongArray version_array, jbyteArray range_array,
+	jobjectArray key_arrays, jobjectArray value_arrays, jlongArray expiry_array, jobjectArray counter_arrays,
+	jlongArray addition_array, jobjectArray alias_arrays, jlongArray alias_expiry_array, jobject options)
+{
+	struct arguments args = arguments_begin(env, options);
+	const dom_bytes *expected = copy_arrays(&args, expected_arrays);
+	const jlong *versions = copy_longs(&args, version_array);
+	const dom_bytes ranges = copy_bytes(&args, range_array);
+	const dom_bytes *aliases = copy_arrays(&args, alias_arrays);
+	const jlong *alias_expiries_ms = copy_longs(&args, alias_expiry_array);
+	dom_txn *txn = new_txn(&args, client, key_arrays, value_arrays, expiry_array, counter_arrays, addition_array);
+
+	if (txn == NULL)
+		return arguments_end(&args, NULL);
+	for (jsize i = 0, count = (*env)->GetArrayLength(env, expected_arrays); i < count; i++)
+		dom_txn_expect(txn, expected[i], (uint64_t)versions[i]);
+	dom_txn_expect_range(txn, ranges);
 	for (jsize i = 0, count = (*env)->GetArrayLength(env, alias_arrays); i + 1 < count; i += 2) {
 		if (alias_expiries_ms[i / 2] < 0)
 			dom_txn_alias_delete(txn, aliases[i], aliases[i + 1]);
 		else
 			dom_txn_alias_set_expiring(txn, aliases[i], aliases[i + 1], alias_expiries_ms[i / 2]);
 	}
-	const bool has_writes =
-		(*env)->GetArrayLength(env, key_arrays) > 0 || (*env)->GetArrayLength(env, alias_arrays) > 0;
+	const bool has_writes = (*env)->GetArrayLength(env, key_arrays) > 0 ||
+				(*env)->GetArrayLength(env, counter_arrays) > 0 ||
+				(*env)->GetArrayLength(env, alias_arrays) > 0;
 	return arguments_end(&args, (has_writes ? dom_txn_commit : dom_txn_check)(txn, &args.options));
 }
 

@@ -22,7 +22,7 @@ static bool load_record(JNIEnv *env, struct record *record, const char *name, co
 
 bool replies_load(JNIEnv *env)
 {
-	return load_record(env, &reply_record, "domicile/Reply", "(IIJJI[B[B[B[B[B[B[Ldomicile/Row;)V") &&
+	return load_record(env, &reply_record, "domicile/Reply", "(IIJJI[B[B[B[B[B[B[B[Ldomicile/Row;)V") &&
 	       load_record(env, &row_record, "domicile/Row", "([B[BJJJJII[B[BLdomicile/FeedInfo$Fields;[BJ)V") &&
 	       load_record(env, &feed_record, "domicile/FeedInfo$Fields", "([B[B[BIJJJI)V");
 }
@@ -101,10 +101,11 @@ jobject new_reply(JNIEnv *env, const dom_result *result, const dom_call *call)
 	jbyteArray destination = new_text(env, result->destination);
 	jbyteArray receipt = new_bytes(env, result->receipt);
 	jbyteArray cursor = call == NULL ? NULL : new_bytes(env, dom_call_cursor(call));
+	jbyteArray condition = call == NULL ? NULL : new_bytes(env, dom_call_condition(call));
 
 	if ((*env)->ExceptionCheck(env))
 		return NULL;
 	return (*env)->NewObject(env, reply_record.type, reply_record.constructor, (jint)result->status,
 		(jint)result->flags, (jlong)result->version, (jlong)result->staleness_ms, (jint)result->subject_state,
-		message, served_by, home, destination, receipt, cursor, rows);
+		message, served_by, home, destination, receipt, cursor, condition, rows);
 }

@@ -240,10 +240,22 @@ static dom_call *start_subject_set_many(struct arguments *args, const struct req
 
 /* Transactions. */
 
+/* The numbers are in two's complement. */
+static void add_addition(struct arguments *args, dom_txn *txn, dom_bytes key, napi_value addition)
+{
+	int64_t numbers[3];
+
+	for (uint32_t i = 0; i < 3; i++)
+		numbers[i] = (int64_t)read_bigint(args, read_element(args, addition, i));
+	if (!args->failed)
+		dom_txn_add(txn, key, numbers[0], numbers[1], numbers[2]);
+}
+
 static void add_step(struct arguments *args, dom_txn *txn, napi_value step)
 {
 	napi_value version = read_field(args, step, "version"), value = read_field(args, step, "value");
 	napi_value expiry = read_field(args, step, "expiresAt"), claim = read_field(args, step, "claim");
+	napi_value addition = read_field(args, step, "addition"), condition = read_field(args, step, "condition");
 	const dom_bytes key = read_bytes(args, read_field(args, step, "key")), bytes = read_bytes(args, value);
 
 	if (args->failed)
@@ -254,6 +266,10 @@ static void add_step(struct arguments *args, dom_txn *txn, napi_value step)
 		dom_txn_alias_delete(txn, key, bytes);
 	else if (is_given(args, version))
 		dom_txn_expect(txn, key, read_bigint(args, version));
+	else if (is_given(args, condition))
+		dom_txn_expect_range(txn, read_bytes(args, condition));
+	else if (is_given(args, addition))
+		add_addition(args, txn, key, addition);
 	else if (!is_given(args, value))
 		dom_txn_delete(txn, key);
 	else if (is_given(args, expiry))
@@ -262,9 +278,8 @@ static void add_step(struct arguments *args, dom_txn *txn, napi_value step)
 		dom_txn_put(txn, key, bytes);
 }
 
-typedef dom_call *txn_operation(dom_txn *, const dom_options *);
-
-static dom_call *start_with_steps(txn_operation *start, struct arguments *args, const struct request *request)
+/* Builds a transaction from an array of steps. NULL: no memory, or the arguments have failed. */
+static dom_txn *next_txn(struct arguments *args, const struct request *request)
 {
 	napi_value steps = arguments_next(args);
 	const uint32_t count = read_length(args, steps);
@@ -275,19 +290,33 @@ static dom_call *start_with_steps(txn_operation *start, struct arguments *args, 
 	for (uint32_t i = 0; i < count && !args->failed; i++)
 		add_step(args, txn, read_element(args, steps, i));
 	if (!args->failed)
-		return start(txn, &request->options);
+		return txn;
 	dom_txn_free(txn);
 	return NULL;
 }
 
 static dom_call *start_commit(struct arguments *args, const struct request *request)
 {
-	return start_with_steps(dom_txn_commit, args, request);
+	dom_txn *txn = next_txn(args, request);
+
+	return txn != NULL ? dom_txn_commit(txn, &request->options) : NULL;
 }
 
 static dom_call *start_txn_check(struct arguments *args, const struct request *request)
 {
-	return start_with_steps(dom_txn_check, args, request);
+	dom_txn *txn = next_txn(args, request);
+
+	return txn != NULL ? dom_txn_check(txn, &request->options) : NULL;
+}
+
+static dom_call *start_txn_scan(struct arguments *args, const struct request *request)
+{
+	const dom_range range = next_range(args);
+	dom_txn *txn = next_txn(args, request);
+	dom_call *call = txn != NULL ? dom_txn_scan(txn, &range, &request->options) : NULL;
+
+	dom_txn_free(txn);
+	return call;
 }
 
 /* Sessions and watches. */
@@ -514,6 +543,7 @@ static const struct function {
 	{ "getMany", .start = start_get_many },
 	{ "txnRead", .start = start_txn_read },
 	{ "txnCheck", .start = start_txn_check },
+	{ "txnScan", .start = start_txn_scan },
 	{ "put", .with_pair = dom_put },
 	{ "cas", .start = start_cas },
 	{ "add", .start = start_add },

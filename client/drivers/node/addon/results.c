@@ -160,6 +160,7 @@ napi_value make_result(napi_env env, const struct result_classes *classes, const
 		make_string(env, result.destination),
 		make_buffer_or_null(env, result.receipt),
 		make_buffer_or_null(env, dom_call_cursor(call)),
+		make_buffer_or_null(env, dom_call_condition(call)),
 	};
 	return construct(env, classes->result, fields, sizeof(fields) / sizeof(*fields));
 }

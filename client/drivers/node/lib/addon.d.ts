@@ -12,9 +12,13 @@ export type Outcome = Result | Buffer | null;
 export type Operation<Args extends unknown[]> = (channel: Channel, options: Options, id: number, ...args: Args) => void;
 /**
  * An expectation has a version, a put has a value, and a delete has neither. With `claim`, the key is an alias to set
- * (1) or delete (0), and the value its subject.
+ * (1) or delete (0), and the value its subject. An `addition` is an amount and two bounds, in two's complement. With
+ * `condition`, the key is a prefix that was scanned.
  */
-export type Step = { key: Buffer; version?: bigint; value?: Buffer; expiresAt?: bigint; claim?: number };
+export type Step = {
+	key: Buffer; version?: bigint; value?: Buffer; expiresAt?: bigint; claim?: number; addition?: bigint[];
+	condition?: Buffer;
+};
 export type Range = {
 	prefix: Bytes; start?: Bytes; end?: Bytes; home?: string; reverse?: number; keysOnly?: number; index?: number;
 };
@@ -53,6 +57,7 @@ export interface Addon {
 	getMany: Operation<[keys: Bytes[]]>;
 	txnRead: Operation<[keys: Bytes[]]>;
 	txnCheck: Operation<[steps: Step[]]>;
+	txnScan: Operation<[range: Range, cursor: undefined, limit: number, writes: Step[]]>;
 	put: Operation<[key: Bytes, value: Bytes]>;
 	cas: Operation<[key: Bytes, version: bigint, value: Bytes]>;
 	add: Operation<[key: Bytes, amount: bigint, min: bigint, max: bigint]>;

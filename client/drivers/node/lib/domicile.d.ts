@@ -95,12 +95,14 @@ export interface WriteOptions extends DeleteOptions {
 	requireHome?: string;
 }
 
-/** The expiry options apply only if the key is new. */
-export interface AddOptions extends WriteOptions {
-	/** Inclusive bounds of the sum. */
+/** Inclusive bounds of a sum. */
+export interface Bounds {
 	min?: number | bigint;
 	max?: number | bigint;
 }
+
+/** The expiry options apply only if the key is new. */
+export interface AddOptions extends WriteOptions, Bounds {}
 
 export interface ListOptions extends ReadOptions, ReadFor {
 	/** Whole keys: `start <= key < end` and `after < key`, in either direction. */
@@ -257,10 +259,21 @@ export interface Download extends Readable {
 	readonly metadata: Metadata;
 }
 
+export type TransactionRange = Pick<ScanOptions, 'start' | 'end' | 'limit' | 'reverse'>;
+
 /** Reads are strong and repeatable, and see the transaction's own writes. The commit checks that they still hold. */
 export interface Transaction {
 	get(key: Bytes): Promise<Buffer | null>;
 	getMany(keys: readonly Bytes[]): Promise<(Buffer | null)[]>;
+	/**
+	 * The keys with a prefix that lies within one subject or `{tag}`. The commit conflicts if a key has entered, left
+	 * or changed in what was read. A key that the transaction writes has version `0n`.
+	 */
+	scan(prefix: Bytes, options?: TransactionRange & Pick<ScanOptions, 'keysOnly'>): Promise<Row[]>;
+	/** Deletes at the commit what `scan` would return, and resolves to how many keys that is. */
+	deletePrefix(prefix: Bytes, options?: TransactionRange): Promise<number>;
+	/** Adds to a 64-bit counter at the commit, without reading it. The commit may fail with OutOfBoundsError. */
+	add(key: Bytes, amount: number | bigint, bounds?: Bounds): void;
 	/**
 	 * `expiresAt` overrides the transaction's expiry for this key. `Infinity` never expires. With `keepTtl`, a key
 	 * that exists keeps its own.
@@ -477,4 +490,5 @@ export class HeldError extends DomicileError {}
 export class OutOfBoundsError extends DomicileError {
 	/** The counter's current value. It is a number if the amount was one, and it is exact. */
 	value: number | bigint;
+	key: Buffer | null;
 }

@@ -40,6 +40,8 @@ class OutOfBoundsError extends DomicileError {
 	code = 'DOM_OUT_OF_BOUNDS';
 	/** @type {number | bigint} */
 	value = 0;
+	/** @type {Buffer | null} */
+	key = null;
 }
 
 class HeldError extends DomicileError { code = 'DOM_HELD'; }

@@ -3,7 +3,7 @@
 /** @import * as api from './domicile' */
 
 const { abortError } = require('./abort');
-const { CancelledError, ConflictError } = require('./errors');
+const { CancelledError, ConflictError, OutOfBoundsError } = require('./errors');
 const { serializable } = require('./json');
 const { statusError } = require('./native');
 
@@ -56,10 +56,10 @@ class Result {
 	 * @param {number} status @param {string} message @param {number} flags @param {Row[]} rows
 	 * @param {bigint} version @param {number} stalenessMs @param {string} servedBy
 	 * @param {number} state @param {string} home @param {string} destination @param {Buffer | null} receipt
-	 * @param {Buffer | null} cursor
+	 * @param {Buffer | null} cursor @param {Buffer | null} condition
 	 */
 	constructor(status, message, flags, rows, version, stalenessMs, servedBy, state, home, destination, receipt,
-		cursor) {
+		cursor, condition) {
 		this.status = status;
 		this.message = message;
 		this.more = (flags & RESULT_MORE) !== 0;
@@ -76,6 +76,7 @@ class Result {
 		this.destination = destination;
 		this.receipt = receipt?.toString() ?? '';
 		this.cursor = cursor?.toString();
+		this.condition = condition;
 	}
 
 	/** Whether the key or subject exists. Throws any other failure. */
@@ -103,6 +104,10 @@ class Result {
 		if (error instanceof ConflictError) {
 			error.version = this.version;
 			error.key = this.rows[0]?.key ?? null;
+		}
+		if (error instanceof OutOfBoundsError) {
+			error.key = this.rows[0]?.key ?? null;
+			error.value = BigInt(this.rows[0]?.value?.toString() ?? 0);
 		}
 		return error;
 	}

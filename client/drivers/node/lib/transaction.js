@@ -7,7 +7,8 @@
 const { setImmediate } = require('node:timers');
 const { setTimeout: sleep } = require('node:timers/promises');
 const { throwIfAborted, unlessAborted } = require('./abort');
-const { CancelledError, ClosedError, ConflictError, InvalidError, TooLargeError } = require('./errors');
+const { additionOf, afterAdditions, narrow } = require('./counter');
+const { CancelledError, ClosedError, ConflictError, InvalidError, OutOfBoundsError, TooLargeError } = require('./errors');
 const { native } = require('./native');
 const { Turn } = require('./turns');
 const validate = require('./validate');
@@ -15,6 +16,7 @@ const validate = require('./validate');
 const BACKOFF_FIRST_MS = 4;
 const BACKOFF_MAX_MS = 250;
 const KEEP_TTL = 2n ** 63n - 1n; // DOM_KEEP_TTL
+const OK = 0; // DOM_OK
 
 /** A Map key that is distinct for distinct bytes. @param {Buffer} key */
 function idOf(key) {
@@ -46,12 +48,16 @@ class Transaction {
 	#turn;
 	/** @type {Map<string, { key: Buffer, version: bigint, entry: api.Entry | null }>} Each key's first read. */
 	#reads = new Map();
+	/** @type {Step[]} The conditions of all scans. */
+	#ranges = [];
 	/** The reads have seen at most one state of the keys unless this exceeds 1. */
 	#instants = 0;
 	/** @type {Step[]} The calls of expect(). */
 	#explicit = [];
 	/** @type {Map<string, Step>} */
 	#writes = new Map();
+	/** @type {Map<string, { key: Buffer, all: bigint[][], isNumber: boolean }>} `isNumber`: so were all amounts. */
+	#additions = new Map();
 	/** @type {Map<string, Step>} By alias and subject. */
 	#aliases = new Map();
 	/** @type {Map<string, Step>} */
@@ -79,7 +85,11 @@ class Transaction {
 
 	/** @type {api.Transaction['getMany']} */
 	async getMany(keys) {
-		const read = this.#values(keys);
+		return await this.#whileOpen(this.#values(keys));
+	}
+
+	/** @template T @param {Promise<T>} read */
+	async #whileOpen(read) {
 		this.#openReads.add(read);
 		try {
 			return await read;
@@ -92,12 +102,51 @@ class Transaction {
 	async #values(keys) {
 		const copies = validate.keys(keys).map((key) => this.#useKey(key));
 		const writes = copies.map((key) => this.#writes.get(idOf(key)));
+		const additions = copies.map((key) => this.#additions.get(idOf(key))?.all.slice());
 		await this.#fetch(native.txnRead, copies.filter((key, i) => !writes[i] && !this.#reads.has(idOf(key))));
 		return copies.map((key, i) => {
 			const value = (writes[i] ?? this.#reads.get(idOf(key))?.entry)?.value;
 			if (value === null) throw new TooLargeError('a value exceeds 1 MiB; read it with download()');
+			const added = additions[i];
+			if (added) return afterAdditions(value ?? null, added);
 			return value ? Buffer.from(value) : null;
 		});
+	}
+
+	/** @type {api.Transaction['scan']} */
+	async scan(prefix, options) {
+		return await this.#whileOpen(this.#rows(prefix, validate.options(options, validate.TRANSACTION_SCAN)));
+	}
+
+	/** @type {api.Transaction['deletePrefix']} */
+	async deletePrefix(prefix, options) {
+		const checked = { ...validate.options(options, validate.TRANSACTION_RANGE), keysOnly: 1 };
+		const rows = await this.#whileOpen(this.#rows(prefix, checked));
+		for (const { key } of rows) this.delete(key);
+		return rows.length;
+	}
+
+	/** @param {api.Bytes} given @param {validate.Checked<typeof validate.TRANSACTION_SCAN>} options */
+	async #rows(given, { limit = 0, ...bounds } = {}) {
+		const prefix = this.#useKey(validate.bytes(given, 'prefix'));
+		const writes = this.#writeSteps().filter(({ key }) => prefix.equals(key.subarray(0, prefix.length)));
+		const waiting = this.#turn.beforeRead([idOf(prefix)]);
+		if (waiting) await waiting;
+		const range = { prefix, ...bounds };
+		const result = await this.#channel.call(native.txnScan, this.#readOptions, range, undefined, limit, writes);
+		const { condition } = result.check();
+		if (condition) this.#ranges.push({ key: prefix, condition });
+		this.#instants += result.isSnapshot ? 1 : 2;
+		return result.rows.map((row) => result.toRow(row));
+	}
+
+	/** @type {api.Transaction['add']} */
+	add(key, amount, bounds) {
+		const addition = additionOf(amount, bounds), copy = this.#useKey(key);
+		const counter = this.#additions.get(idOf(copy)) ?? { key: copy, all: [], isNumber: true };
+		counter.all.push(addition);
+		counter.isNumber &&= typeof amount === 'number';
+		this.#additions.set(idOf(copy), counter);
 	}
 
 	/** @type {api.Transaction['put']} */
@@ -181,11 +230,26 @@ class Transaction {
 
 	/** Unlike a commit, this needs no write access. @param {Step[]} expectations */
 	async #verify(expectations) {
-		(await this.#channel.call(native.txnCheck, this.#readOptions, expectations)).check();
+		const steps = [...expectations, ...this.#ranges];
+		if (steps.length > 0) (await this.#channel.call(native.txnCheck, this.#readOptions, steps)).check();
 	}
 
 	#hasWrites() {
-		return this.#writes.size > 0 || this.#aliases.size > 0;
+		return this.#writes.size > 0 || this.#additions.size > 0 || this.#aliases.size > 0;
+	}
+
+	/** @returns {Step[]} */
+	#writeSteps() {
+		const counters = [...this.#additions.values()];
+		return [...this.#writes.values(), ...counters.flatMap(({ key, all }) => all.map((addition) => ({ key, addition })))];
+	}
+
+	/** The counter in an OutOfBoundsError has the type of the amounts. @param {import('./results').Result} result */
+	#commitError(result) {
+		const error = result.toError();
+		if (error instanceof OutOfBoundsError && error.key && this.#additions.get(idOf(error.key))?.isNumber)
+			error.value = narrow(error.value);
+		return error;
 	}
 
 	/** @param {validate.CallOptions} options */
@@ -196,9 +260,11 @@ class Transaction {
 			throw conflict(key, (await this.#read(native.getMany, [key])).rows[0]?.version ?? 0n);
 		}
 		if (this.#hasWrites()) {
-			const steps = [...expectations, ...this.#writes.values(), ...this.#aliases.values()];
+			const steps = [...expectations, ...this.#ranges, ...this.#writeSteps(), ...this.#aliases.values()];
 			const commitOptions = { ...options, readFor: undefined }; // The library refuses it on a write.
-			this.committed = (await this.#channel.call(native.commit, commitOptions, steps)).check().toWriteResult();
+			const result = await this.#channel.call(native.commit, commitOptions, steps);
+			if (result.status !== OK) throw this.#commitError(result);
+			this.committed = result.toWriteResult();
 		} else if (this.#instants > 1 || expectations.length > this.#reads.size) {
 			await this.#verify(expectations);
 		}
@@ -209,7 +275,7 @@ class Transaction {
 		const open = this.#openReads.size > 0;
 		if (open) await Promise.all(this.#openReads);
 		// The continuation of a read that has just ended may not have run yet.
-		if (open || this.#reads.size > 0) await new Promise((resolve) => setImmediate(resolve));
+		if (open || this.#instants > 0) await new Promise((resolve) => setImmediate(resolve));
 		if (this.#usedLate)
 			throw new InvalidError('the transaction function returned while its calls were open, so nothing was written; ' +
 				'is an await missing?');

@@ -144,7 +144,8 @@ const DELETE = { ...CALL, writtenFor: text };
 const ALIAS_SET = { ...DELETE, home: text, requireHome: text };
 const WRITE = { ...ALIAS_SET, ttlMs: ttl, expiresAt: instant };
 const TRANSACTION = { ...WRITE, readFor: text };
-const ADD = { ...WRITE, min: int64, max: int64 };
+const BOUNDS = { min: int64, max: int64 };
+const ADD = { ...WRITE, ...BOUNDS };
 const UPLOAD = { ...WRITE, ifVersion: version, idleTimeoutMs: milliseconds };
 const ERASE = { ...DELETE, prefix: flag, wait: flag };
 const HOLD = { ...DELETE, preserve: flag, until: instant };
@@ -154,6 +155,8 @@ const FEED = { timeoutMs: milliseconds, signal };
 const FEED_CREATE = { ...FEED, home: text, existing: flag, maxBytes: integer(1, Number.MAX_SAFE_INTEGER) };
 const TRANSACTION_ALIAS = { expiresAt: instantOrNever };
 const TRANSACTION_PUT = { ...TRANSACTION_ALIAS, keepTtl: flag };
+const TRANSACTION_RANGE = { start: copy, end: copy, limit: count, reverse: flag };
+const TRANSACTION_SCAN = { ...TRANSACTION_RANGE, keysOnly: flag };
 const CREDENTIALS = { ca: pem, cert: pem, key: pem };
 const CONNECT = {
 	...CREDENTIALS, endpoints, caFile: text, certFile: text, keyFile: text, region: text, wait: flag, signal,
@@ -194,4 +197,5 @@ module.exports = {
 	bytes, callback, copy, int64, keys, options, text, version,
 	ADD, ALIAS_SET, CONNECT, CREDENTIALS, DELETE, DOWNLOAD, ERASE, FEED, FEED_CREATE, GET, LIST, SCAN, SET_MANY,
 	HOLD, STRONG_READ, TRANSACTION, TRANSACTION_ALIAS, TRANSACTION_PUT, UPLOAD, WATCH, WRITE,
+	BOUNDS, TRANSACTION_RANGE, TRANSACTION_SCAN,
 };

@@ -332,7 +332,6 @@ func (r *request) transaction(c *domicile.Client, opts []domicile.Option) error 
 	return err
 }
 
-// step returns the values that it read.
 func (r *request) add(c *domicile.Client, key string, opts []domicile.Option) (err error) {
 	signed := func(name string) int64 { return must(strconv.ParseInt(r.fields[name], 10, 64)) }
 	var sum int64
@@ -347,12 +346,35 @@ func (r *request) add(c *domicile.Client, key string, opts []domicile.Option) (e
 	return err
 }
 
+func integer(text string) int64 { return must(strconv.ParseInt(text, 10, 64)) }
+
+func rangeStep(txn *domicile.Txn, action string, args []string) (reads [][]byte, err error) {
+	keys := domicile.Range{
+		Prefix: string(unhex(args[0])), Start: string(unhex(args[1])), End: string(unhex(args[2])),
+		Limit: uint32(integer(args[3])), Reverse: args[4] == "1", KeysOnly: args[5] == "1",
+	}
+	if action == "delete_prefix" {
+		count, err := txn.DeletePrefix(keys)
+		return [][]byte{[]byte(strconv.Itoa(count))}, err
+	}
+	entries, err := txn.Scan(keys)
+	for _, entry := range entries {
+		if entry.Exists {
+			reads = append(reads, append([]byte(entry.Key+"="), entry.Value...))
+		}
+	}
+	return reads, err
+}
+
+// step returns the values that it read.
 func (r *request) step(c *domicile.Client, txn *domicile.Txn, action string, args []string) ([][]byte, error) {
 	switch action {
 	case "throw":
 		return nil, errors.New("the transaction function failed")
 	case "get_many":
 		return txn.GetMany(unhexKeys(args)...)
+	case "scan", "delete_prefix":
+		return rangeStep(txn, action, args)
 	}
 	switch key := string(unhex(args[0])); action {
 	case "get", "append":
@@ -365,6 +387,11 @@ func (r *request) step(c *domicile.Client, txn *domicile.Txn, action string, arg
 		return nil, txn.Put(key, unhex(args[1]))
 	case "delete":
 		return nil, txn.Delete(key)
+	case "add":
+		if len(args) == 4 {
+			return nil, txn.AddWithin(key, integer(args[1]), integer(args[2]), integer(args[3]))
+		}
+		return nil, txn.Add(key, integer(args[1]))
 	case "keep":
 		return nil, txn.PutKeepTTL(key, unhex(args[1]))
 	case "alias_set":

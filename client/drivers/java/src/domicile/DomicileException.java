@@ -202,15 +202,22 @@ public class DomicileException extends RuntimeException {
         }
     }
 
-    /** The sum of {@link Client#add} would have passed a bound or overflowed, so nothing was changed. */
+    /** The sum of an addition would have passed a bound or overflowed, so nothing was changed. */
     public static final class OutOfBounds extends DomicileException {
         private static final long serialVersionUID = 1;
 
+        private final Bytes key;
         private final long value;
 
         private OutOfBounds(Reply reply) {
             super(reply);
+            key = Bytes.wrap(reply.rows()[0].key());
             value = reply.counter();
+        }
+
+        /** Returns the counter's key. */
+        public Bytes key() {
+            return key;
         }
 
         /** Returns the counter's current value. */

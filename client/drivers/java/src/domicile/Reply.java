@@ -7,7 +7,8 @@ import java.util.function.Function;
 
 /** A copy of a dom_result, made by jni/replies.c. Text is UTF-8, and empty byte arrays are null. */
 record Reply(int status, int flags, long version, long stalenessMs, int subjectState,
-        byte[] message, byte[] servedBy, byte[] home, byte[] destination, byte[] receipt, byte[] cursor, Row[] rows) {
+        byte[] message, byte[] servedBy, byte[] home, byte[] destination, byte[] receipt, byte[] cursor,
+        byte[] condition, Row[] rows) {
     static final int MORE = 1;
     static final int GAP = 2;
     static final int DEGRADED = 4;
@@ -15,7 +16,8 @@ record Reply(int status, int flags, long version, long stalenessMs, int subjectS
     static final int SNAPSHOT = 16;
 
     static Reply failure(int status, int flags, String message) {
-        return new Reply(status, flags, 0, 0, 0, Bytes.of(message).array(), null, null, null, null, null, new Row[0]);
+        return new Reply(status, flags, 0, 0, 0, Bytes.of(message).array(), null, null, null, null, null, null,
+                new Row[0]);
     }
 
     static String text(byte[] utf8) {

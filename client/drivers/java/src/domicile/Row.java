@@ -24,6 +24,6 @@ record Row(byte[] key, byte[] value, long version, long size, long writtenUs, lo
     DomicileException error() {
         int replyFlags = status == Status.UNKNOWN_OUTCOME || status == Status.CLOSED ? Reply.MAYBE_APPLIED : 0;
         return DomicileException.of(
-                new Reply(status, replyFlags, 0, 0, 0, message, null, home, null, null, null, new Row[] {this}));
+                new Reply(status, replyFlags, 0, 0, 0, message, null, home, null, null, null, null, new Row[] {this}));
     }
 }

@@ -13,8 +13,8 @@ import java.util.stream.Stream;
  * {@link DomicileException}. A scan is immutable, is not a snapshot, and needs no closing.
  */
 public final class Scan implements Iterable<Entry> {
-    private static final int REVERSE = 1;
-    private static final int KEYS_ONLY = 2;
+    static final int REVERSE = 1;
+    static final int KEYS_ONLY = 2;
     private static final int INDEX = 4;
     private static final int PAGE_SIZE = 1000;
 

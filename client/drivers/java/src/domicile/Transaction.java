@@ -1,5 +1,6 @@
 package domicile;
 
+import java.io.ByteArrayOutputStream;
 import java.time.Instant;
 import java.util.HashMap;
 import java.util.LinkedHashMap;
@@ -40,7 +41,9 @@ public final class Transaction {
     private final Map<Bytes, Long> expected = new LinkedHashMap<>();
     /** The arguments of {@link #expect}. */
     private final Map<Bytes, Long> explicit = new HashMap<>();
-    private final Map<Bytes, Write> writes = new LinkedHashMap<>();
+    /** The conditions of all scans. */
+    private final ByteArrayOutputStream ranges = new ByteArrayOutputStream();
+    private final Writes writes = new Writes();
     /** The expiry time in milliseconds, by alias and subject. */
     private final Map<List<Bytes>, Long> aliases = new LinkedHashMap<>();
     /** Set once a key is expected at two different versions, which no commit could satisfy. */
@@ -52,9 +55,6 @@ public final class Transaction {
     private WriteResult result;
     private volatile boolean finished;
     private final AtomicInteger openReads = new AtomicInteger();
-
-    /** A null value deletes the key. */
-    private record Write(byte[] value, long expiresAtMs) { }
 
     private record Expectation(Bytes key, long version) { }
 
@@ -110,8 +110,7 @@ public final class Transaction {
             recordRead(key, read(client -> Native.get(client, key.array(), options.forReads()), Reply::toEntry));
             instants++;
         }
-        Write write = writes.get(key);
-        return write == null ? reads.get(key).map(Entry::value) : Optional.ofNullable(write.value()).map(Bytes::wrap);
+        return writes.valueOf(key, () -> reads.get(key).map(Entry::value));
     }
 
     /** Reads a text key. */
@@ -126,6 +125,48 @@ public final class Transaction {
         awaitTurn(unseen);
         fetch(unseen, false);
         return keys.stream().map(this::get).toList();
+    }
+
+    /**
+     * Reads a range. The transaction commits only if no key has entered, left or changed in what was read. A key that
+     * this attempt writes has version 0.
+     */
+    public List<Entry> scan(KeyRange range) {
+        requireActive();
+        awaitTurn(List.of(range.prefix));
+        Writes.Flat own = writes.under(range.prefix);
+        Reply reply = read(client -> Native.txnScan(client, own.writtenKeys(), own.values(), own.expiriesMs(),
+                own.counters(), own.additions(), range.prefix.array(), range.start.array(), range.end.array(),
+                range.limit, range.flags, options.forReads()), Reply::orThrow);
+        ranges.writeBytes(Bytes.wrap(reply.condition()).array());
+        instants += reply.has(Reply.SNAPSHOT) ? 1 : 2;
+        return reply.mapRows(row -> new Entry(reply, row));
+    }
+
+    /** Deletes at the commit what {@link #scan} would return, and returns how many keys that is. */
+    public int deletePrefix(KeyRange range) {
+        List<Entry> entries = scan(range.keysOnly());
+        entries.forEach(entry -> delete(entry.key()));
+        return entries.size();
+    }
+
+    /**
+     * Adds to a counter at the commit, without reading it. Such additions neither conflict nor wait for each other. The
+     * transaction must not also put or delete the key.
+     */
+    public void add(Bytes key, long amount) {
+        add(key, amount, Long.MIN_VALUE, Long.MAX_VALUE);
+    }
+
+    /** Adds to the counter of a text key. */
+    public void add(String key, long amount) {
+        add(Bytes.of(key), amount);
+    }
+
+    /** Adds to a counter. The commit throws {@link DomicileException.OutOfBounds} unless the sum is within bounds. */
+    public void add(Bytes key, long amount, long min, long max) {
+        requireActive();
+        writes.add(key, amount, min, max);
     }
 
     /** Writes a value, which expires as the transaction's options say. */
@@ -274,12 +315,12 @@ public final class Transaction {
     }
 
     private long startCommit(long client) {
+        Writes.Flat all = writes.under(Bytes.EMPTY);
         return Native.commit(client,
                 Arguments.arrays(List.copyOf(expected.keySet())),
                 expected.values().stream().mapToLong(Long::longValue).toArray(),
-                Arguments.arrays(List.copyOf(writes.keySet())),
-                writes.values().stream().map(Write::value).toArray(byte[][]::new),
-                writes.values().stream().mapToLong(Write::expiresAtMs).toArray(),
+                ranges.toByteArray(),
+                all.writtenKeys(), all.values(), all.expiriesMs(), all.counters(), all.additions(),
                 Arguments.arrays(aliases.keySet().stream().flatMap(List::stream).toList()),
                 aliases.values().stream().mapToLong(Long::longValue).toArray(),
                 options.forCommit());
@@ -287,11 +328,14 @@ public final class Transaction {
 
     /** Unlike a commit, this needs no write access. */
     private void validate(Map<Bytes, Long> versions) {
+        if (versions.isEmpty() && ranges.size() == 0) {
+            return;
+        }
         byte[][] keys = Arguments.arrays(List.copyOf(versions.keySet()));
         long[] numbers = versions.values().stream().mapToLong(Long::longValue).toArray();
         byte[][] none = {};
-        read(client -> Native.commit(client, keys, numbers, none, none, new long[0], none, new long[0],
-                options.forReads()), Reply::orThrow);
+        read(client -> Native.commit(client, keys, numbers, ranges.toByteArray(), none, none, new long[0], none,
+                new long[0], none, new long[0], options.forReads()), Reply::orThrow);
     }
 
     /** Reads the keys of an attempt that only read, and lost, as of one instant. */
@@ -344,7 +388,7 @@ public final class Transaction {
     }
 
     private boolean isUnseen(Bytes key) {
-        return !writes.containsKey(key) && !reads.containsKey(key);
+        return !writes.replaces(key) && !reads.containsKey(key);
     }
 
     private void recordRead(Bytes key, Optional<Entry> entry) {
@@ -354,7 +398,7 @@ public final class Transaction {
 
     private void write(Bytes key, byte[] value, long expiresAtMs) {
         requireActive();
-        writes.put(Objects.requireNonNull(key, "key"), new Write(value, expiresAtMs));
+        writes.put(key, value, expiresAtMs);
     }
 
     private void requireActive() {
