@@ -34,9 +34,16 @@ $(DRIVER_NOTICES):
 	done > $@
 
 DRIVERS := $(patsubst client/drivers/%/driver.mk,%,$(wildcard client/drivers/*/driver.mk))
-.PHONY: drivers driver-core
+.PHONY: drivers driver-core forget-skipped-drivers
 driver-core: $(DRIVER_CORE)
+# A driver whose toolchain is missing calls this with its name and what it needs. `make drivers` ends with these lines.
+driver_skipped = { echo "driver-$(1): skipped: $(2)"; mkdir -p $(DRIVERS_WORK); echo "$(2)" > $(DRIVERS_WORK)/$(1).skipped; }
 drivers: $(addprefix driver-,$(DRIVERS))
+	@for name in $(DRIVERS); do file=$(DRIVERS_WORK)/$$name.skipped; \
+	  [ ! -f $$file ] || echo "drivers: not built: $$name: $$(cat $$file)"; done
+$(addprefix driver-,$(DRIVERS)): | forget-skipped-drivers
+forget-skipped-drivers:
+	@rm -f $(DRIVERS_WORK)/*.skipped
 include $(DRIVERS:%=client/drivers/%/driver.mk)
 
 # Each driver compared with the C library, and with redis-py and ioredis.

@@ -10,7 +10,7 @@ STATICCHECK ?= go-staticcheck
 .PHONY: driver-go driver-tests-go lint-driver-go
 ifeq ($(wildcard $(addsuffix /go,$(subst :, ,$(PATH)))),)
 driver-go driver-tests-go:
-	@echo "$@: skipped: go is not installed (Debian: golang-go)"
+	@$(call driver_skipped,go,go is not installed (Debian: golang-go))
 else
 driver-go: $(GO_MODULE)/go.mod
 driver-tests-go: $(addprefix $(GO_WORK)/,adapter bench tests) $(OUT)/lib/libdomicile.so $(OUT)/lib/domicile.pc

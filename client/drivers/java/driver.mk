@@ -27,7 +27,7 @@ $(JAVA_WORK)/core-$(JAVA_CORE):
 # Makes $(1) if there is a JDK of version 17 or later.
 with_jdk = if test -x $(JDK)/bin/javac && grep -Eqs '^JAVA_VERSION="(1[7-9]|[2-9][0-9])' $(JDK)/release; \
 	then $(MAKE) --no-print-directory $(if $(Q),-s) $(1); \
-	else echo "$@: skipped: it needs JDK 17 or later (install default-jdk-headless, or set JAVA_HOME)"; fi
+	else $(call driver_skipped,java,it needs JDK 17 or later (install default-jdk-headless or set JAVA_HOME)); fi
 
 .PHONY: driver-java driver-tests-java lint-driver-java
 # Other drivers share these prerequisites, so they must not be left to the sub-make.

@@ -51,4 +51,4 @@ driver-tests-node: driver-node $(OUT)/lib/domicile.pc
 driver-node driver-tests-node: $(DRIVER_CORE) $(DRIVER_NOTICES)
 	$(Q)+if command -v npm >/dev/null && [ -f '$(NODE_INCLUDE)/node_api.h' ]; then \
 	  $(MAKE) $(if $(Q),-s) --no-print-directory $(NODE_GOALS); \
-	else echo "$@: skipped: it needs Node.js, its headers and npm (Debian: nodejs libnode-dev npm)"; fi
+	else $(call driver_skipped,node,it needs Node.js with its headers and npm (Debian: nodejs libnode-dev npm)); fi

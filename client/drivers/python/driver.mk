@@ -14,9 +14,9 @@ DRIVER_LINT_CFLAGS += $(addprefix -isystem ,$(wildcard /usr/include/python3.*))
 .PHONY: driver-python driver-tests-python python-wheel-missing
 driver-python: $(PYTHON_SITE)/.built
 $(PYTHON_SITE)/.built: $(DRIVER_CORE) $(DRIVER_NOTICES) LICENSE $(if $(wildcard $(PYTHON_WHEEL)),,python-wheel-missing) \
-	$(wildcard $(addprefix $(PYTHON_DRIVER)/,*.py *.mk native/* domicile/*.*))
+	$(wildcard $(addprefix $(PYTHON_DRIVER)/,*.py *.mk native/* domicile/*.*)) | forget-skipped-drivers
 	$(Q)set -e; if [ ! -f "$$($(PYTHON_HEADERS))/Python.h" ]; then \
-	  echo "skipping the Python driver: it needs Python 3.9 or later with its headers (Debian: python3-dev)"; exit; fi; \
+	  $(call driver_skipped,python,it needs Python 3.9 or later with its headers (Debian: python3-dev)); exit; fi; \
 	rm -rf $(PYTHON_SITE) $(PYTHON_WHEEL); mkdir -p $(DRIVERS_OUT); \
 	CC='$(CC)' $(PYTHON) $(PYTHON_DRIVER)/build_backend.py $(DRIVERS_OUT) $(DRIVER_NOTICES) \
 	  $(CFLAGS_ALL) $(LDFLAGS_ALL) -Wl,--strip-debug $(DRIVER_LDFLAGS); \
