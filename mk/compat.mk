@@ -20,6 +20,7 @@ $(call released,%)/built: tests/compat/build-release
 	$(Q)CC='$(CC)' $< $* $(@D) && touch $@
 
 .PHONY: compat
-compat: $(foreach r,$(RELEASES),$(call released,$(r))/built) all drivers $(OUT)/tests/cluster/churn $(NEXT)/domctl
+compat: $(foreach r,$(RELEASES),$(call released,$(r))/built) all drivers $(OUT)/tests/cluster/churn $(NEXT)/domctl \
+	$(addprefix driver-tests-,$(DRIVERS))
 	$(Q)OUT=$(abspath $(OUT)) BUILD=$(abspath $(BUILD)) tests/compat/run \
 	  $(foreach r,$(RELEASES),$(call released,$(r)) $(LEVEL_$(r)) '$(strip $(call compat_tests,$(r)))')
