@@ -77,8 +77,9 @@ FUZZERS += exclusions
 FUZZ_SOURCES_exclusions := tests/fuzz/fuzz_exclusions.c storage/backup/exclusion_batch.c policy/map/lineage.c $(FUZZ_BASE)
 FUZZ_LIBS_exclusions    := $(LIBS_base)
 FUZZERS += txn_document
-FUZZ_SOURCES_txn_document := tests/fuzz/fuzz_txn_document.c client/view/txn_document.c base/text.c base/units.c
-FUZZ_LIBS_txn_document    := $(LIBS_view)
+FUZZ_SOURCES_txn_document := tests/fuzz/fuzz_txn_document.c client/view/txn_document.c wire/command_add.c wire/txn.c \
+	wire/txn_range.c $(FUZZ_BASE)
+FUZZ_LIBS_txn_document    := $(LIBS_view) $(LIBS_base)
 FUZZERS += fields
 FUZZ_SOURCES_fields := tests/fuzz/fuzz_fields.c client/session.c server/redis/glob.c wire/certificate.c wire/pem.c \
 	wire/hold.c wire/trace.c $(call sources,policy) $(filter-out tests/%,$(FUZZ_SOURCES_frame))

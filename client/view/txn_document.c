@@ -9,21 +9,28 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/number.h"
+#include "base/random.h"
 #include "base/text.h"
 #include "base/units.h"
+#include "wire/command_add.h"
+#include "wire/txn_range.h"
 
 enum {
 	ALIASES_MAX = 100,
-	ITEM_TOKENS_MAX = 4, /* An item's opening brace and the commas after its three fields. */
+	ITEM_TOKENS_MAX = 5, /* An item's opening brace and the commas after its four fields. */
 	TOKENS_MAX = 2 * TXN_DOCUMENT_KEYS_MAX * ITEM_TOKENS_MAX + 16,
 };
 
-static const char *const list_names[] = { [TXN_EXPECT] = "expect", [TXN_PUT] = "put", [TXN_DELETE] = "delete" };
+static const char *const list_names[] = {
+	[TXN_EXPECT] = "expect", [TXN_PUT] = "put", [TXN_DELETE] = "delete", [TXN_ADD] = "add"
+};
 
 struct parser {
 	struct txn_document *document;
 	size_t capacity; /* Of document->bytes. */
 	char where[32];	 /* Such as "put[3]: "; empty at the top level. */
+	uint32_t addition_count;
 	enum status status;
 };
 
@@ -207,6 +214,44 @@ static bool parse_put(struct parser *parser, json_t *item, struct txn_part *part
 	return part->value.size <= VALUE_SIZE_MAX || reject(parser, STATUS_TOO_LARGE, "the value exceeds 1 MiB");
 }
 
+/* Leaves *number alone if the field is absent. A JSON number above 2^53 may have been rounded by its sender. */
+static bool parse_int64(struct parser *parser, const json_t *item, const char *name, int64_t *number)
+{
+	const double exact_max = 9007199254740991.0;
+	const json_t *field = json_object_get(item, name);
+	const double value = json_number_value(field);
+
+	if (json_is_number(field) && value >= -exact_max && value <= exact_max) {
+		*number = (int64_t)value;
+		if (value <= (double)*number && value >= (double)*number)
+			return true;
+	}
+	if (!field || (json_is_string(field) &&
+			      number_parse(bytes_of(json_string_value(field), json_string_length(field)), number)))
+		return true;
+	return reject(parser, STATUS_INVALID,
+		"\"%s\" must be a signed 64-bit integer, written as a decimal string if it has over 53 bits", name);
+}
+
+static bool parse_addition(struct parser *parser, json_t *item, struct txn_part *part)
+{
+	struct addition addition = { .min = INT64_MIN, .max = INT64_MAX };
+
+	if (!has_only(parser, item, "key, key_b64, amount, min, max") ||
+		!parse_int64(parser, item, "amount", &addition.amount) ||
+		!parse_int64(parser, item, "min", &addition.min) || !parse_int64(parser, item, "max", &addition.max))
+		return false;
+	if (!json_object_get(item, "amount"))
+		return reject(parser, STATUS_INVALID, "\"amount\" is missing");
+	if (addition.min > addition.max)
+		return reject(parser, STATUS_INVALID, "the lower bound is above the upper bound");
+	if (random_bytes(&addition.pad, sizeof(addition.pad)) != STATUS_OK)
+		return reject(parser, STATUS_INVALID, "the system gives no random numbers; allow getrandom(2)");
+	part->value = addition_encode(
+		&addition, parser->document->additions + (size_t)parser->addition_count++ * ADDITION_SIZE);
+	return true;
+}
+
 /* `bare`: the item is only a key, so a string may stand for it. */
 static bool parse_item(struct parser *parser, json_t *item, bool bare, struct txn_part *part)
 {
@@ -220,6 +265,8 @@ static bool parse_item(struct parser *parser, json_t *item, bool bare, struct tx
 		good = has_only(parser, item, "key, key_b64");
 	else if (part->kind == TXN_PUT)
 		good = parse_put(parser, item, part);
+	else if (part->kind == TXN_ADD)
+		good = parse_addition(parser, item, part);
 	else
 		good = has_only(parser, item, "key, key_b64, version") &&
 		       parse_version(parser, json_object_get(item, "version"), &part->version);
@@ -244,6 +291,8 @@ static bool parse_list(struct parser *parser, const json_t *root, const char *na
 	if (!parts)
 		return reject(parser, STATUS_NO_MEMORY, "out of memory");
 	document->parts = parts;
+	if (kind == TXN_ADD && count > 0 && (document->additions = calloc(count, ADDITION_SIZE)) == NULL)
+		return reject(parser, STATUS_NO_MEMORY, "out of memory");
 	for (size_t i = 0; i < count; i++) {
 		snprintf(parser->where, sizeof(parser->where), "%s[%u]: ", name, (unsigned)i);
 		parts[document->count] = (struct txn_part){ .kind = (uint8_t)kind };
@@ -264,22 +313,22 @@ static int compare_keys(const void *a, const void *b)
 static bool check_put_and_deleted(struct parser *parser)
 {
 	const struct txn_document *document = parser->document;
-	struct bytes *put = malloc(document->count * sizeof(*put));
+	const uint32_t end = document->count - parser->addition_count;
+	struct bytes *put = malloc((end + 1) * sizeof(*put));
 	uint32_t put_count = 0, at = 0;
 
 	if (!put)
 		return reject(parser, STATUS_NO_MEMORY, "out of memory");
-	for (; at < document->count && document->parts[at].kind != TXN_DELETE; at++)
+	for (; at < end && document->parts[at].kind != TXN_DELETE; at++)
 		if (document->parts[at].kind == TXN_PUT)
 			put[put_count++] = document->parts[at].key;
 	qsort(put, put_count, sizeof(*put), compare_keys);
 	const uint32_t first_delete = at;
-	while (at < document->count && !bsearch(&document->parts[at].key, put, put_count, sizeof(*put), compare_keys))
+	while (at < end && !bsearch(&document->parts[at].key, put, put_count, sizeof(*put), compare_keys))
 		at++;
 	free(put);
-	return at == document->count ||
-	       reject(parser, STATUS_INVALID, "delete[%u]: the key is also in \"put\"; keep one of the two",
-		       at - first_delete);
+	return at == end || reject(parser, STATUS_INVALID,
+				    "delete[%u]: the key is also in \"put\"; keep one of the two", at - first_delete);
 }
 
 /* For any subject if `subject` is NULL. */
@@ -340,26 +389,176 @@ static bool parse_aliases(struct parser *parser, const json_t *root, const char 
 	return true;
 }
 
+/* Checks that the field is absent, or an array of at most DOM_TXN_RANGES_MAX items. */
+static bool check_range_list(struct parser *parser, const json_t *list, const char *name)
+{
+	if (list && !json_is_array(list) && !json_is_null(list))
+		return reject(parser, STATUS_INVALID, "\"%s\" must be an array", name);
+	return json_array_size(list) <= DOM_TXN_RANGES_MAX ||
+	       reject(parser, STATUS_TOO_LARGE, "\"%s\" has more than 100 ranges", name);
+}
+
+/* A condition is what dom_call_condition() gave: one packed part for each page of a scan. */
+static bool parse_condition(struct parser *parser, const json_t *item)
+{
+	struct txn_document *document = parser->document;
+	struct bytes condition = { 0 };
+	struct unpacker parts;
+	struct txn_range range;
+	struct txn_part part;
+
+	if (!keep(parser, item, true, "condition", &condition))
+		return false;
+	for (unpack_init(&parts, condition); txn_part_next(&parts, &part);) {
+		if (!part.is_range || part.key.size > KEY_SIZE_MAX || !txn_range_of(&part, &range))
+			parts.bad = true;
+		else if (document->count == DOM_TXN_RANGES_MAX)
+			return reject(parser, STATUS_TOO_LARGE,
+				"more than 100 ranges are expected; a scan counts once for each 1,000 keys or 1 MiB");
+		else
+			document->parts[document->count++] = part;
+	}
+	return !parts.bad || reject(parser, STATUS_INVALID, "this is not the \"condition\" that a scan returned");
+}
+
+static bool parse_conditions(struct parser *parser, const json_t *root)
+{
+	const json_t *list = json_object_get(root, "expect_ranges");
+
+	assert(parser->document->parts == NULL);
+	if (!check_range_list(parser, list, "expect_ranges"))
+		return false;
+	if (json_array_size(list) > 0 &&
+		(parser->document->parts = calloc(DOM_TXN_RANGES_MAX, sizeof(struct txn_part))) == NULL)
+		return reject(parser, STATUS_NO_MEMORY, "out of memory");
+	for (size_t i = 0; i < json_array_size(list); i++) {
+		snprintf(parser->where, sizeof(parser->where), "expect_ranges[%u]: ", (unsigned)i);
+		if (!parse_condition(parser, json_array_get(list, i)))
+			return false;
+	}
+	parser->where[0] = '\0';
+	return true;
+}
+
+static bool parse_range_key(
+	struct parser *parser, const json_t *item, const char *name, const char *name_b64, dom_bytes *out)
+{
+	struct bytes key = { 0 };
+
+	if ((json_object_get(item, name) || json_object_get(item, name_b64)) &&
+		!parse_bytes(parser, item, name, name_b64, &key))
+		return false;
+	*out = (dom_bytes){ key.data, key.size };
+	return key.size <= KEY_SIZE_MAX || reject(parser, STATUS_TOO_LARGE, "\"%s\" exceeds 4 KiB", name);
+}
+
+static bool parse_range_flag(
+	struct parser *parser, const json_t *item, const char *name, uint32_t flag, dom_range *range)
+{
+	const json_t *field = json_object_get(item, name);
+
+	range->flags |= json_is_true(field) ? flag : 0;
+	return !field || json_is_boolean(field) || reject(parser, STATUS_INVALID, "\"%s\" must be true or false", name);
+}
+
+#define RANGE_FIELDS "prefix, prefix_b64, start, start_b64, end, end_b64, limit, reverse"
+
+static bool parse_range(struct parser *parser, json_t *item, bool deletes)
+{
+	struct txn_document *document = parser->document;
+	dom_range *range = realloc(document->ranges, (document->range_count + 1) * sizeof(*range));
+	const json_t *limit = json_object_get(item, "limit");
+
+	if (!range)
+		return reject(parser, STATUS_NO_MEMORY, "out of memory");
+	document->ranges = range;
+	range += document->range_count++;
+	*range = (dom_range){ .size = sizeof(*range), .flags = deletes ? DOM_RANGE_KEYS_ONLY : 0 };
+	if (!json_is_object(item))
+		return reject(parser, STATUS_INVALID, "must be an object with \"prefix\"");
+	if (!has_only(parser, item, deletes ? RANGE_FIELDS : RANGE_FIELDS ", keys_only") ||
+		!parse_range_key(parser, item, "prefix", "prefix_b64", &range->prefix) ||
+		!parse_range_key(parser, item, "start", "start_b64", &range->start) ||
+		!parse_range_key(parser, item, "end", "end_b64", &range->end) ||
+		!parse_range_flag(parser, item, "reverse", DOM_RANGE_REVERSE, range) ||
+		!parse_range_flag(parser, item, "keys_only", DOM_RANGE_KEYS_ONLY, range))
+		return false;
+	if (limit && (json_integer_value(limit) < 1 || json_integer_value(limit) > UINT32_MAX))
+		return reject(parser, STATUS_INVALID, "\"limit\" must be a positive 32-bit integer");
+	range->limit = (uint32_t)json_integer_value(limit);
+	return range->prefix.size > 0 || reject(parser, STATUS_INVALID, "%s", txn_range_too_wide);
+}
+
+static bool parse_deleted_ranges(struct parser *parser, const json_t *root)
+{
+	const json_t *list = json_object_get(root, "delete_prefix");
+
+	if (!check_range_list(parser, list, "delete_prefix"))
+		return false;
+	for (size_t i = 0; i < json_array_size(list); i++) {
+		snprintf(parser->where, sizeof(parser->where), "delete_prefix[%u]: ", (unsigned)i);
+		if (!parse_range(parser, json_array_get(list, i), true))
+			return false;
+	}
+	parser->where[0] = '\0';
+	return true;
+}
+
+bool txn_document_has_range(const struct txn_document *document, struct bytes prefix)
+{
+	for (uint32_t i = 0; i < document->count && document->parts[i].is_range; i++)
+		if (bytes_equal(document->parts[i].key, prefix))
+			return true;
+	for (uint32_t i = 0; i < document->range_count; i++)
+		if (bytes_equal(bytes_of(document->ranges[i].prefix.data, document->ranges[i].prefix.size), prefix))
+			return true;
+	return false;
+}
+
+static bool parse_writes(struct parser *parser, const json_t *object)
+{
+	for (unsigned kind = TXN_PUT; kind <= TXN_ADD; kind++)
+		if (!parse_list(parser, object, list_names[kind], kind, kind == TXN_DELETE))
+			return false;
+	return check_put_and_deleted(parser);
+}
+
+static bool parse_scan(struct parser *parser, json_t *root)
+{
+	json_t *pending = json_object_get(root, "pending");
+
+	if (!has_only(parser, root, "scan, pending"))
+		return false;
+	snprintf(parser->where, sizeof(parser->where), "scan: ");
+	if (!parse_range(parser, json_object_get(root, "scan"), false))
+		return false;
+	snprintf(parser->where, sizeof(parser->where), "pending: ");
+	if (pending && !json_is_object(pending))
+		return reject(parser, STATUS_INVALID, "must be an object with \"put\", \"delete\" or \"add\"");
+	return !pending || (has_only(parser, pending, "put, delete, add") && parse_writes(parser, pending));
+}
+
 static bool parse_transaction(struct parser *parser, json_t *root)
 {
 	struct txn_document *document = parser->document;
 	const json_t *ttl = json_object_get(root, "ttl_ms");
 
-	if (!has_only(parser, root, "expect, put, delete, ttl_ms, set_aliases, delete_aliases") ||
+	if (!has_only(parser, root,
+		    "expect, put, delete, add, expect_ranges, delete_prefix, ttl_ms, set_aliases, delete_aliases") ||
 		(ttl && !parse_ms(parser, ttl, "ttl_ms", &document->ttl_ms)))
 		return false;
 	if (ttl && document->ttl_ms == 0)
 		document->ttl_ms = LIFE_FOR_EVER;
-	for (unsigned kind = TXN_EXPECT; kind <= TXN_DELETE; kind++)
-		if (!parse_list(parser, root, list_names[kind], kind, kind == TXN_DELETE))
-			return false;
+	if (!parse_conditions(parser, root) || !parse_list(parser, root, list_names[TXN_EXPECT], TXN_EXPECT, false) ||
+		!parse_writes(parser, root) || !parse_deleted_ranges(parser, root))
+		return false;
 	if (!parse_aliases(parser, root, "set_aliases", TXN_PUT) ||
 		!parse_aliases(parser, root, "delete_aliases", TXN_DELETE))
 		return false;
-	if (document->count + document->alias_count == 0)
+	if (document->count + document->alias_count + document->range_count == 0)
 		return reject(
 			parser, STATUS_INVALID, "the transaction is empty; give \"expect\", \"put\" or \"delete\"");
-	return document->count == 0 || check_put_and_deleted(parser);
+	return true;
 }
 
 enum status txn_document_parse(struct bytes text, struct txn_document *document)
@@ -378,8 +577,10 @@ enum status txn_document_parse_read(struct bytes text, struct txn_document *docu
 	struct parser parser = { .document = document };
 	json_t *root = load(&parser, text);
 
-	if (root && has_only(&parser, root, "keys") && parse_list(&parser, root, "keys", TXN_EXPECT, true) &&
-		!json_object_get(root, "keys"))
+	if (json_object_get(root, "scan"))
+		parse_scan(&parser, root);
+	else if (root && has_only(&parser, root, "keys") && parse_list(&parser, root, "keys", TXN_EXPECT, true) &&
+		 !json_object_get(root, "keys"))
 		reject(&parser, STATUS_INVALID, "\"keys\" is missing");
 	json_decref(root);
 	return parser.status;
@@ -389,7 +590,11 @@ void txn_document_free(struct txn_document *document)
 {
 	free(document->parts);
 	free(document->bytes);
+	free(document->ranges);
+	free(document->additions);
+	document->ranges = NULL;
+	document->additions = NULL;
 	document->parts = NULL;
 	document->bytes = NULL;
-	document->count = document->alias_count = 0;
+	document->count = document->alias_count = document->range_count = 0;
 }

@@ -3,17 +3,23 @@
 #ifndef DOMICILE_CLIENT_VIEW_TXN_DOCUMENT_H
 #define DOMICILE_CLIENT_VIEW_TXN_DOCUMENT_H
 
+#include "client/domicile.h"
 #include "wire/txn.h"
 
 enum { TXN_DOCUMENT_KEYS_MAX = 10000 /* In each list. */, TXN_DOCUMENT_WHY_MAX = 320 };
 
 struct txn_document {
-	struct txn_part *parts; /* Expectations, puts, then deletes. The keys of a read are expectations of 0. */
+	/* Expectations, puts, deletes, then additions. The keys of a read are expectations of 0, and the parts of a
+	 * scan are its pending writes. */
+	struct txn_part *parts;
 	uint32_t count;
 	uint32_t alias_count; /* Further parts, after `count`: puts and deletes of the alias `value` of the subject
 				 `key`. */
-	uint64_t ttl_ms;      /* As in dom_options. */
-	uint8_t *bytes;	      /* Holds the parts' keys and values. */
+	dom_range *ranges;    /* Those that a transaction deletes before its other writes, or the one of a scan. */
+	uint32_t range_count;
+	uint8_t *additions; /* Holds the values of the additions. */
+	uint64_t ttl_ms;    /* As in dom_options. */
+	uint8_t *bytes;	    /* Holds the parts' keys and values. */
 	size_t bytes_used;
 	char why[TXN_DOCUMENT_WHY_MAX]; /* After a failure: where the fault is and how to correct it. */
 };
@@ -22,6 +28,7 @@ struct txn_document {
 enum status txn_document_parse(struct bytes text, struct txn_document *document) MUST;
 enum status txn_document_parse_read(struct bytes text, struct txn_document *document) MUST;
 bool txn_document_sets_alias(const struct txn_document *document, struct bytes alias);
+bool txn_document_has_range(const struct txn_document *document, struct bytes prefix); /* Expected or deleted. */
 void txn_document_free(struct txn_document *document);
 
 #endif

@@ -143,7 +143,7 @@ static dom_call *start_call(const struct alias_request *asked, const struct http
 {
 	const dom_bytes alias = { asked->alias, asked->alias_size }, subject = { asked->subject, asked->subject_size };
 	const struct visitor *visitor = visit_visitor(asked->visit);
-	const char *place = visitor->certified ? visitor->place.text : NULL;
+	const char *place = visitor_has_place(visitor) ? visitor->place.text : NULL;
 	dom_client *client = asked->http->client;
 	struct home_fields home;
 

@@ -15,6 +15,16 @@ struct add_request {
 	uint8_t key[KEY_SIZE_MAX];
 };
 
+json_t *counters_out_of_bounds(const dom_call *call)
+{
+	const dom_bytes value = dom_call_value(call, 0);
+	json_t *error = http_error(
+		"DOM-K008", "out of bounds", dom_call_message(call), "add a smaller amount, or change the bounds");
+
+	json_object_set_new(error, "value", json_stringn(value.data, value.size));
+	return error;
+}
+
 static void answer(const struct add_request *asked, const dom_call *call)
 {
 	const enum dom_status status = dom_call_status(call);
@@ -26,11 +36,7 @@ static void answer(const struct add_request *asked, const dom_call *call)
 
 		http_answer(asked->http, asked->visit, body != NULL ? 200 : 504, "text/plain", body);
 	} else if (status == DOM_OUT_OF_BOUNDS) {
-		json_t *error = http_error("DOM-K008", "out of bounds", dom_call_message(call),
-			"add a smaller amount, or change the bounds");
-
-		json_object_set_new(error, "value", json_stringn(value.data, value.size));
-		http_answer_json(asked->http, asked->visit, 409, error);
+		http_answer_json(asked->http, asked->visit, 409, counters_out_of_bounds(call));
 	} else {
 		kv_refuse(asked->http, asked->visit, call, bytes_of(asked->key, asked->key_size), true);
 	}
@@ -86,7 +92,7 @@ static dom_call *start_call(const struct add_request *asked, const struct http_r
 	struct home_fields home;
 
 	options.actor = &visitor->actor;
-	options.written_for = visitor->certified ? visitor->place.text : NULL;
+	options.written_for = visitor_has_place(visitor) ? visitor->place.text : NULL;
 	if (asked->ttl_ms >= 0)
 		options.ttl_ms = asked->ttl_ms > 0 ? (uint64_t)asked->ttl_ms : DOM_TTL_NONE;
 	kv_read_home(request, &home, &options);

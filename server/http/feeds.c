@@ -85,7 +85,7 @@ static bool may_read(const struct feed_request *asked)
 
 	if (!auth_allows_prefix(asked->http, asked->visit, map_feed_prefix(&asked->feed)))
 		return false;
-	if (!visitor->certified)
+	if (!visitor_has_place(visitor))
 		return true;
 	judge_prefix(map_of(asked), map_feed_prefix(&asked->feed), home != NULL ? home->name : "", &visitor->place,
 		&judgement);

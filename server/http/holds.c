@@ -31,7 +31,7 @@ static void on_disconnect(void *arg)
 static dom_call *new_call(const struct hold_request *asked)
 {
 	const struct visitor *visitor = visit_visitor(asked->visit);
-	const char *place = visitor->certified ? visitor->place.text : NULL;
+	const char *place = visitor_has_place(visitor) ? visitor->place.text : NULL;
 	const dom_bytes name = { asked->name, asked->name_size };
 	dom_client *client = asked->http->client;
 	dom_options options = DOM_OPTIONS;

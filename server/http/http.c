@@ -7,7 +7,9 @@
 #include "server/http/http_internal.h"
 #include "server/http/ignored.h"
 #include "server/http/kv_stream.h"
+#include "client/embed.h"
 #include "client/view/json.h"
+#include "policy/map/resolve.h"
 #include "wire/message.h"
 
 struct route {
@@ -151,12 +153,38 @@ static const char *allowed_methods(const struct route *route)
 static void warn_of_ignored(struct visit *visit, const struct http_request *request, const struct route *route)
 {
 	struct route_inputs inputs = route->inputs;
-	char warning[IGNORED_TEXT_MAX];
+	char warning[IGNORED_TEXT_MAX], fields[128];
 
 	if (route->show == kv_serve && request->method != HTTP_DELETE)
 		inputs.fields = request->method == HTTP_PUT ? PRECONDITIONS "," HOMES : PRECONDITIONS ",Dom-Read";
+	if (route->rule == ROUTE_DATA) {
+		snprintf(fields, sizeof(fields), "Dom-For,%s", inputs.fields != NULL ? inputs.fields : "");
+		inputs.fields = fields;
+	}
 	if (ignored_describe(request, &inputs, warning))
 		visit_field(visit, "Dom-Warning", warning);
+}
+
+/* Takes the place that a data request is made for from Dom-For. False: the request has been refused. */
+static bool read_place(
+	struct http *http, struct visit *visit, const struct http_request *request, const struct route *route)
+{
+	struct visitor *visitor = visit_visitor(visit);
+	char text[sizeof(visitor->place.text) + 1]; /* A place that is cut short is still too long. */
+	const char *why = "a client certificate already names the caller's place";
+	struct site site;
+
+	visitor->names_place = false;
+	if (route->rule != ROUTE_DATA || kv_field_text(request, "Dom-For", text, sizeof(text)) == NULL)
+		return true;
+	if (!visitor->certified && place_parse(text, &visitor->place, &why)) {
+		why = "the place is in no registered region"; /* As for a certificate or a Redis login. */
+		visitor->names_place = map_resolve_site(client_embed_known(http->client), &visitor->place, &site);
+	}
+	if (!visitor->names_place)
+		http_refuse(http, visit, 400, "DOM-H002", "invalid Dom-For", why,
+			"give a region's place, such as eu/ie/eu-west-1, and authenticate with a token");
+	return visitor->names_place;
 }
 
 static void on_begun(void *arg, struct visit *visit, const struct http_request *request, size_t *body_max)
@@ -178,7 +206,7 @@ static void on_begun(void *arg, struct visit *visit, const struct http_request *
 			"try again shortly, or use another node");
 		return;
 	}
-	if (!auth_admit(http, visit, request, route->rule))
+	if (!auth_admit(http, visit, request, route->rule) || !read_place(http, visit, request, route))
 		return;
 	warn_of_ignored(visit, request, route);
 	if (request->method == HTTP_POST)

@@ -107,6 +107,7 @@ void kv_refuse_by_rule(struct http *http, struct visit *visit, const struct judg
 /* counters.c */
 #define HTTP_ADD_PATH "/v1/add/"
 void counters_serve(struct http *http, struct visit *visit, const struct http_request *request);
+json_t *counters_out_of_bounds(const dom_call *call); /* The error for DOM_OUT_OF_BOUNDS, not sent. */
 /* listing.c */
 void listing_serve(struct http *http, struct visit *visit, const struct http_request *request);
 

@@ -98,7 +98,7 @@ static bool place_may(struct http *http, struct visit *visit, const dom_call *ca
 	const struct visitor *visitor = visit_visitor(visit);
 	struct judgement judgement;
 
-	if (!visitor->certified || has_subject(http, key))
+	if (!visitor_has_place(visitor) || has_subject(http, key))
 		return true;
 	judge(newest_map(http), key, &visitor->place, write, &judgement);
 	if (judgement.code != NULL) {
@@ -114,7 +114,7 @@ bool kv_place_may_read(struct http *http, struct visit *visit, struct bytes key)
 	const struct visitor *visitor = visit_visitor(visit);
 	struct judgement judgement;
 
-	if (!visitor->certified || has_subject(http, key))
+	if (!visitor_has_place(visitor) || has_subject(http, key))
 		return true;
 	judge(newest_map(http), key, &visitor->place, false, &judgement);
 	return judgement.code == NULL;
@@ -125,7 +125,7 @@ const struct judgement *kv_prefix_barred(
 {
 	const struct visitor *visitor = visit_visitor(visit);
 
-	if (!visitor->certified)
+	if (!visitor_has_place(visitor))
 		return NULL;
 	judge_prefix(newest_map(http), prefix, home, &visitor->place, judgement);
 	return judgement->code != NULL ? judgement : NULL;
@@ -485,9 +485,9 @@ static void submit(struct asked *asked, const struct http_request *request)
 		traceparent.data == NULL ? "" : (const char *)traceparent.data);
 	if (traceparent.data != NULL && trace_parse(bytes_text(parent), &trace))
 		options.traceparent = parent;
-	if (writes(request) && visit_visitor(visit)->certified)
+	if (writes(request) && visitor_has_place(visit_visitor(visit)))
 		options.written_for = visit_visitor(visit)->place.text;
-	else if (visit_visitor(visit)->certified && has_subject(asked->http, buffer_bytes(asked->key)))
+	else if (visitor_has_place(visit_visitor(visit)) && has_subject(asked->http, buffer_bytes(asked->key)))
 		options.read_for = visit_visitor(visit)->place.text;
 	if (request->method == HTTP_PUT)
 		kv_read_home(request, &home, &options);

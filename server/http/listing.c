@@ -166,7 +166,7 @@ static dom_call *start_call(struct page_request *asked, dom_options *options)
 	dom_client *client = asked->http->client;
 
 	options->actor = &visitor->actor;
-	options->read_for = visitor->certified ? visitor->place.text : NULL;
+	options->read_for = visitor_has_place(visitor) ? visitor->place.text : NULL;
 	if (asked->kind == PAGE_OF_EXPORT && asked->range.cursor.size == 0) {
 		asked->aliases = dom_alias_list(client, asked->range.prefix, options);
 		if (asked->aliases == NULL)

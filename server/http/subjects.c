@@ -244,7 +244,7 @@ void subjects_serve(struct http *http, struct visit *visit, const struct http_re
 	}
 	asked->http = http;
 	asked->visit = visit;
-	if (visit_visitor(visit)->certified)
+	if (visitor_has_place(visit_visitor(visit)))
 		asked->place = visit_visitor(visit)->place;
 	start(asked, false);
 }

@@ -1,5 +1,6 @@
-/* POST /v1/txn and POST /v1/read: transactions and multi-key reads through the embedded client. Rights are checked here
- * for every key before anything is sent. The client checks residency, for this node's place and the caller's.
+/* POST /v1/txn and POST /v1/read: transactions, multi-key reads and scans through the embedded client. Rights are
+ * checked here for every key before anything is sent. The client checks residency, for this node's place and the
+ * caller's.
  *
  * Parsing or printing 16 MiB of JSON takes some 100 ms, so large documents go to another thread. */
 #include <stdio.h>
@@ -30,7 +31,9 @@ struct txn_request {
 	struct buffer *copy; /* Holds `text` for another thread, or NULL. */
 	enum status parsed;
 	struct txn_document document;
-	dom_txn *txn;	/* Of a write, until it is committed. NULL without memory. */
+	dom_txn *txn;			       /* Of a write, until it is committed, or a scan. NULL without memory. */
+	dom_call *deleted[DOM_TXN_RANGES_MAX]; /* The finished scans of the ranges that a write deletes. */
+	uint32_t deleted_count;
 	dom_call *call; /* Once it has finished. */
 	char cluster[CLUSTER_NAME_MAX];
 	struct buffer *result; /* The response body; NULL without memory. */
@@ -41,7 +44,23 @@ static void request_free(struct txn_request *asked)
 	txn_document_free(&asked->document);
 	dom_txn_free(asked->txn);
 	dom_call_free(asked->call);
+	for (uint32_t i = 0; i < asked->deleted_count; i++)
+		dom_call_free(asked->deleted[i]);
 	free(asked);
+}
+
+static struct bytes row_key(const dom_call *call, size_t row)
+{
+	const dom_bytes key = dom_call_key(call, row);
+
+	return bytes_of(key.data, key.size);
+}
+
+/* The range that is being scanned, or NULL if the request's call is no scan. */
+static const dom_range *current_range(const struct txn_request *asked)
+{
+	return asked->deleted_count < asked->document.range_count ? &asked->document.ranges[asked->deleted_count]
+								  : NULL;
 }
 
 static void on_disconnect(void *arg)
@@ -115,12 +134,39 @@ static json_t *new_item(struct bytes key, const dom_call *call, size_t row)
 	return item;
 }
 
+static void print_scan(void *arg)
+{
+	struct txn_request *asked = arg;
+	const dom_call *call = asked->call;
+	const dom_bytes condition = dom_call_condition(call);
+	json_t *items = json_array();
+
+	for (size_t i = 0; i < dom_call_rows(call); i++) {
+		const dom_bytes value = dom_call_value(call, i);
+		json_t *item = new_item(row_key(call, i), call, i);
+
+		if (dom_call_is_large(call, i))
+			set(item, "size", json_integer((json_int_t)dom_call_size(call, i)));
+		else if ((current_range(asked)->flags & DOM_RANGE_KEYS_ONLY) == 0)
+			set_data(item, "value", "value_b64", bytes_of(value.data, value.size));
+		set(item, "expires_at", json_time_us((uint64_t)dom_call_expires_ms(call, i) * 1000));
+		json_array_append_new(items, item);
+	}
+	json_t *result = json_envelope("KeySet", asked->cluster, items);
+	set(result, "condition",
+		condition.size > 0 ? json_bytes_base64(condition.data, condition.size) : json_string(""));
+	asked->result = http_json(result);
+}
+
 static void print_result(void *arg)
 {
 	struct txn_request *asked = arg;
 	const dom_call *call = asked->call;
 	json_t *items = json_array();
 
+	for (uint32_t i = 0; i < asked->deleted_count; i++)
+		for (size_t row = 0; row < dom_call_rows(asked->deleted[i]); row++)
+			json_array_append_new(items, new_item(row_key(asked->deleted[i], row), call, 0));
 	for (uint32_t i = 0; i < asked->document.count; i++) {
 		const struct txn_part *part = &asked->document.parts[i];
 		if (asked->write && part->kind == TXN_EXPECT)
@@ -156,41 +202,112 @@ static void on_printed(void *arg)
 	request_free(asked);
 }
 
-/* A commit is never answered as busy, because it has taken effect. */
-static void answer_items(struct txn_request *asked)
+static size_t size_of_rows(const dom_call *scan)
 {
 	size_t size = 0;
 
-	for (uint32_t i = 0; i < asked->document.count; i++)
+	for (size_t i = 0; i < dom_call_rows(scan); i++)
+		size += ITEM_SIZE + dom_call_key(scan, i).size + dom_call_value(scan, i).size;
+	return size;
+}
+
+/* A commit is never answered as busy, because it has taken effect. */
+static void answer_items(struct txn_request *asked)
+{
+	const bool scans = current_range(asked) != NULL;
+	size_t size = scans ? size_of_rows(asked->call) : 0;
+
+	for (uint32_t i = 0; i < asked->deleted_count; i++)
+		size += size_of_rows(asked->deleted[i]);
+	for (uint32_t i = 0; !scans && i < asked->document.count; i++)
 		size += ITEM_SIZE + asked->document.parts[i].key.size +
 			(asked->write ? 0 : dom_call_value(asked->call, i).size);
 	snprintf(asked->cluster, sizeof(asked->cluster), "%s", client_embed_known(asked->http->client)->name);
 	if (asked->write || may_offload(asked, size))
-		run_job(asked, size, print_result, on_printed);
+		run_job(asked, size, scans ? print_scan : print_result, on_printed);
 	else
 		refuse_busy(asked);
 }
 
 static void answer_conflict(const struct txn_request *asked, const dom_call *call, struct bytes key)
 {
-	json_t *error =
-		http_error("DOM-K003", "the transaction was not applied", "a key does not have the expected version",
-			"read the keys again and retry with their current versions");
+	const bool of_range = txn_document_has_range(&asked->document, key);
+	json_t *error = http_error("DOM-K003", "the transaction was not applied",
+		of_range ? "a key has entered, left or changed in a range" : "a key does not have the expected version",
+		"read the keys again and retry with their current versions");
 
 	set_data(error, "key", "key_b64", key);
 	set(error, "version", json_id(dom_call_version(call, 0)));
 	http_answer_json(asked->http, asked->visit, 409, error);
 }
 
+static void answer_out_of_bounds(const struct txn_request *asked, const dom_call *call, struct bytes key)
+{
+	json_t *error = counters_out_of_bounds(call);
+
+	set_data(error, "key", "key_b64", key);
+	http_answer_json(asked->http, asked->visit, 409, error);
+}
+
+/* The key or prefix that a failure is about. */
+static struct bytes blamed_key(const struct txn_request *asked, const dom_call *call)
+{
+	const struct txn_document *document = &asked->document;
+	const dom_range *range = current_range(asked);
+
+	if (range == NULL && row_key(call, 0).size > 0)
+		return row_key(call, 0);
+	if (range == NULL && document->count + document->alias_count > 0)
+		return document->parts[0].key;
+	range = range != NULL ? range : document->ranges;
+	return range != NULL ? bytes_of(range->prefix.data, range->prefix.size) : bytes_of(NULL, 0);
+}
+
+static void charge_keys(const struct txn_request *asked, uint32_t count)
+{
+	if (count > 0)
+		front_admit(&asked->http->access,
+			&(struct rate_request){ .principal = visit_visitor(asked->visit)->actor.principal,
+				.port = RATE_PORT_HTTP,
+				.cost = count,
+				.admitted = true });
+}
+
+static void add_parts(struct txn_request *asked)
+{
+	for (uint32_t i = 0; asked->txn && i < asked->document.count; i++)
+		client_txn_add(asked->txn, &asked->document.parts[i]);
+}
+
+static void start_next_call(struct txn_request *asked);
+
+/* Deletes the rows of a scan. The document's own writes follow the last, so that a put replaces a deletion. */
+static void delete_scanned(struct txn_request *asked, dom_call *scan)
+{
+	asked->deleted[asked->deleted_count++] = scan;
+	for (size_t i = 0; i < dom_call_rows(scan); i++) {
+		if (!auth_allows_key(asked->http, asked->visit, ACCESS_WRITE, row_key(scan, i))) {
+			request_free(asked);
+			return;
+		}
+	}
+	charge_keys(asked, (uint32_t)dom_call_rows(scan));
+	dom_txn_delete_scanned(asked->txn, scan);
+	if (current_range(asked) == NULL)
+		add_parts(asked);
+	start_next_call(asked);
+}
+
 static void on_done(dom_call *call, void *arg)
 {
 	struct txn_request *asked = arg;
 	const enum dom_status status = dom_call_status(call);
-	const dom_bytes blamed = dom_call_key(call, 0);
-	const struct bytes key = blamed.size > 0 || asked->document.count + asked->document.alias_count == 0
-					 ? bytes_of(blamed.data, blamed.size)
-					 : asked->document.parts[0].key;
+	const struct bytes key = blamed_key(asked, call);
 
+	if (asked->visit && status == DOM_OK && asked->write && current_range(asked) != NULL) {
+		delete_scanned(asked, call);
+		return;
+	}
 	asked->call = call;
 	if (asked->visit && status == DOM_OK) {
 		answer_items(asked);
@@ -200,11 +317,22 @@ static void on_done(dom_call *call, void *arg)
 		aliases_refuse_taken(asked->http, asked->visit, key);
 	else if (asked->visit && status == DOM_CONFLICT)
 		answer_conflict(asked, call, key);
+	else if (asked->visit && status == DOM_OUT_OF_BOUNDS)
+		answer_out_of_bounds(asked, call, key);
 	else if (asked->visit && status == DOM_TOO_LARGE)
 		refuse_too_large(asked->http, asked->visit, dom_call_message(call));
+	else if (asked->visit && current_range(asked) != NULL)
+		kv_refuse_prefix(asked->http, asked->visit, call, key, "");
 	else if (asked->visit)
 		kv_refuse(asked->http, asked->visit, call, key, asked->write);
 	request_free(asked);
+}
+
+/* Such a transaction is checked instead of committed, because a reader may have no right to write. */
+static bool only_expects_ranges(const struct txn_document *document)
+{
+	return document->alias_count + document->range_count == 0 && document->parts[0].is_range &&
+	       document->parts[document->count - 1].kind == TXN_EXPECT;
 }
 
 static dom_call *commit(struct txn_request *asked, const dom_options *options)
@@ -214,7 +342,7 @@ static dom_call *commit(struct txn_request *asked, const dom_options *options)
 	for (uint32_t i = 0; txn && i < asked->document.alias_count; i++)
 		client_txn_add_alias(txn, &asked->document.parts[asked->document.count + i]);
 	asked->txn = NULL;
-	return txn ? dom_txn_commit(txn, options) : NULL;
+	return txn ? (only_expects_ranges(&asked->document) ? dom_txn_check : dom_txn_commit)(txn, options) : NULL;
 }
 
 static dom_call *read_keys(const struct txn_request *asked, const dom_options *options)
@@ -232,7 +360,7 @@ static dom_call *read_keys(const struct txn_request *asked, const dom_options *o
 static dom_call *start_call(struct txn_request *asked, const struct http_request *request)
 {
 	const struct visitor *visitor = visit_visitor(asked->visit);
-	const char *place = visitor->certified ? visitor->place.text : NULL;
+	const char *place = visitor_has_place(visitor) ? visitor->place.text : NULL;
 	struct home_fields home;
 	char parent[64];
 	dom_options options = DOM_OPTIONS;
@@ -241,14 +369,43 @@ static dom_call *start_call(struct txn_request *asked, const struct http_request
 	options.actor = &visitor->actor;
 	if (kv_field_text(request, "traceparent", parent, sizeof(parent)) && trace_parse(bytes_text(parent), &trace))
 		options.traceparent = parent;
-	if (!asked->write) {
+	if (current_range(asked) != NULL) {
 		options.read_for = place;
-		return read_keys(asked, &options);
+		return asked->txn ? dom_txn_scan(asked->txn, current_range(asked), &options) : NULL;
+	}
+	if (!asked->write || only_expects_ranges(&asked->document)) {
+		options.read_for = place;
+		return asked->write ? commit(asked, &options) : read_keys(asked, &options);
 	}
 	options.written_for = place;
 	kv_read_home(request, &home, &options);
 	options.ttl_ms = asked->document.ttl_ms;
 	return commit(asked, &options);
+}
+
+static void start_next_call(struct txn_request *asked)
+{
+	struct http_request request;
+	dom_call *call = visit_request(asked->visit, &request) ? start_call(asked, &request) : NULL;
+
+	if (!call) {
+		refuse_no_memory(asked->http, asked->visit);
+		request_free(asked);
+		return;
+	}
+	dom_call_on_done(call, on_done, asked);
+}
+
+static bool allows_part(const struct txn_request *asked, const struct txn_part *part)
+{
+	const uint8_t rights = part->kind == TXN_ADD	  ? ACCESS_READ | ACCESS_WRITE
+			       : part->kind == TXN_EXPECT ? ACCESS_READ
+							  : ACCESS_WRITE;
+
+	/* A condition on a key needs either right, which the key's node checks. */
+	if (asked->write && part->kind == TXN_EXPECT && !part->is_range)
+		return auth_allows_describing(asked->http, asked->visit, part->key);
+	return auth_allows_key(asked->http, asked->visit, rights, part->key);
 }
 
 /* False: the request has been refused. */
@@ -266,23 +423,20 @@ static bool admit(struct txn_request *asked)
 			"see docs/guides/transactions.md");
 	if (status != STATUS_OK)
 		return false;
-	uint32_t cost = 0;
-	for (uint32_t i = 0; i < document->count + document->alias_count; i++) {
-		const struct txn_part *part = &document->parts[i];
-		const bool writes = part->kind != TXN_EXPECT;
-		/* A condition needs either right, which the key's node checks. */
-		if (asked->write && !writes ? !auth_allows_describing(asked->http, asked->visit, part->key)
-					    : !auth_allows_key(asked->http, asked->visit,
-						      writes ? ACCESS_WRITE : ACCESS_READ, part->key))
+	for (uint32_t i = 0; i < document->range_count; i++) {
+		const dom_bytes prefix = document->ranges[i].prefix;
+		if (!auth_allows_key(asked->http, asked->visit, ACCESS_READ, bytes_of(prefix.data, prefix.size)))
 			return false;
-		cost += writes || !asked->write;
 	}
-	if (cost > 1) /* auth_admit() has charged for one key. */
-		front_admit(&asked->http->access,
-			&(struct rate_request){ .principal = visit_visitor(asked->visit)->actor.principal,
-				.port = RATE_PORT_HTTP,
-				.cost = cost - 1,
-				.admitted = true });
+	if (!asked->write && document->range_count > 0)
+		return true; /* A scan's pending writes are sent nowhere. */
+	uint32_t cost = document->range_count;
+	for (uint32_t i = 0; i < document->count + document->alias_count; i++) {
+		if (!allows_part(asked, &document->parts[i]))
+			return false;
+		cost += document->parts[i].kind != TXN_EXPECT || !asked->write;
+	}
+	charge_keys(asked, cost > 0 ? cost - 1 : 0); /* auth_admit() has charged for one key. */
 	return true;
 }
 
@@ -291,30 +445,22 @@ static void parse(void *arg)
 	struct txn_request *asked = arg;
 
 	asked->parsed = (asked->write ? txn_document_parse : txn_document_parse_read)(asked->text, &asked->document);
-	if (asked->write && asked->parsed == STATUS_OK)
+	if (asked->parsed == STATUS_OK && (asked->write || asked->document.range_count > 0))
 		asked->txn = dom_txn_new(asked->http->client);
-	for (uint32_t i = 0; asked->txn && i < asked->document.count; i++)
-		client_txn_add(asked->txn, &asked->document.parts[i]);
+	if (!asked->write || asked->document.range_count == 0)
+		add_parts(asked);
 }
 
 static void on_parsed(void *arg)
 {
 	struct txn_request *asked = arg;
-	struct http_request request;
 
 	buffer_unref(asked->copy);
 	end_job(asked);
-	if (!asked->visit || !admit(asked)) {
+	if (asked->visit && admit(asked))
+		start_next_call(asked);
+	else
 		request_free(asked);
-		return;
-	}
-	dom_call *call = visit_request(asked->visit, &request) ? start_call(asked, &request) : NULL;
-	if (!call) {
-		refuse_no_memory(asked->http, asked->visit);
-		request_free(asked);
-		return;
-	}
-	dom_call_on_done(call, on_done, asked);
 }
 
 void txn_serve(struct http *http, struct visit *visit, const struct http_request *request)

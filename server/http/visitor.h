@@ -14,11 +14,18 @@ struct visitor {
 	struct dom_actor actor;	    /* The principal is empty with PROOF_LOOPBACK. */
 	struct password_hash token; /* That was matched, with PROOF_CLUSTER_TOKEN. */
 	bool viewing;		    /* That request needed the admin or auditor role. */
+	bool names_place;	    /* That request had Dom-For, whose place is in `place`. Never with a certificate. */
 	bool certified;		    /* else the rest is 0 */
 	enum certificate_role role;
 	struct place place; /* empty for an administrator */
 	uint8_t issuer_spki_sha256[32];
 	int64_t ends_s; /* since 1970 */
 };
+
+/* Whether policies must allow the visitor's place, as well as the node's. */
+static inline bool visitor_has_place(const struct visitor *visitor)
+{
+	return visitor->certified || visitor->names_place;
+}
 
 #endif

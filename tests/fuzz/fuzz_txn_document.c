@@ -2,6 +2,8 @@
 #include <assert.h>
 
 #include "client/view/txn_document.h"
+#include "wire/command_add.h"
+#include "wire/txn_range.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -11,10 +13,22 @@ static void check(enum status status, struct txn_document *document, size_t size
 	assert(document->bytes_used <= size);
 	for (uint32_t i = 0; status == STATUS_OK && i < document->count; i++) {
 		const struct txn_part *part = &document->parts[i];
+		struct addition addition;
+		struct txn_range range;
+		assert(part->kind != TXN_ADD || addition_decode(part->value, &addition));
+		assert(!part->is_range || (txn_range_of(part, &range) && txn_document_has_range(document, part->key)));
+		assert(!part->is_range || i < DOM_TXN_RANGES_MAX);
 		assert(part->key.size >= 1);
 		assert(part->key.size <= KEY_SIZE_MAX);
 		assert(part->expires_us <= LIFE_US_MAX);
 		assert(i == 0 || part->kind >= part[-1].kind);
+	}
+	assert(document->range_count <= DOM_TXN_RANGES_MAX);
+	for (uint32_t i = 0; status == STATUS_OK && i < document->range_count; i++) {
+		const dom_range *range = &document->ranges[i];
+		assert(range->prefix.size >= 1 && range->prefix.size <= KEY_SIZE_MAX);
+		assert(range->start.size <= KEY_SIZE_MAX && range->end.size <= KEY_SIZE_MAX);
+		assert(txn_document_has_range(document, bytes_of(range->prefix.data, range->prefix.size)));
 	}
 	txn_document_free(document);
 }

@@ -33,6 +33,7 @@ struct txn_call {
 	struct txn_document document; /* From --file. */
 	const struct txn_part *parts; /* One of those two. */
 	uint32_t count;
+	dom_call *deleted[DOM_TXN_RANGES_MAX]; /* The scans of the document's ranges. */
 	dom_call *call;
 };
 
@@ -130,7 +131,7 @@ static int begin(struct txn_call *call, const struct invocation *invocation)
 			"put the whole transaction into the file", NULL);
 	if (code == EXIT_OK && path != NULL)
 		code = read_document(call, invocation, path);
-	if (code == EXIT_OK && call->count + call->document.alias_count == 0)
+	if (code == EXIT_OK && call->count + call->document.alias_count + call->document.range_count == 0)
 		code = fail(invocation, "DOM-U004", "the transaction is empty",
 			"give --put KEY=VALUE, --delete KEY or --expect KEY=VERSION, each as often as needed", NULL);
 	if (code == EXIT_OK)
@@ -148,6 +149,8 @@ static int end(struct txn_call *call, const struct invocation *invocation, int c
 
 	if (call->call != NULL)
 		dom_call_free(call->call);
+	for (uint32_t i = 0; i < DOM_TXN_RANGES_MAX; i++)
+		dom_call_free(call->deleted[i]);
 	session_close(&call->session);
 	kept = freshness_end(&call->freshness, invocation);
 	for (uint32_t i = 0; i < call->given_count; i++) {
@@ -172,6 +175,17 @@ static bool judged(struct txn_call *call, struct judgement *judgement)
 	return false;
 }
 
+/* The parts, the aliases, and then each deleted range as a deletion of its prefix. */
+static struct txn_part part_at(const struct txn_call *call, uint32_t at)
+{
+	const uint32_t count = call->count + call->document.alias_count;
+
+	if (at < count)
+		return call->parts[at];
+	const dom_bytes prefix = call->document.ranges[at - count].prefix;
+	return (struct txn_part){ .kind = TXN_DELETE, .key = bytes_of(prefix.data, prefix.size) };
+}
+
 static int dry(struct txn_call *call)
 {
 	const struct invocation *invocation = call->session.invocation;
@@ -181,8 +195,9 @@ static int dry(struct txn_call *call)
 	size_t bytes = 0;
 	int code = session_refresh(&call->session);
 
-	for (uint32_t i = 0; i < call->count + call->document.alias_count && code == EXIT_OK; i++) {
-		const struct txn_part *part = &call->parts[i];
+	for (uint32_t i = 0;
+		i < call->count + call->document.alias_count + call->document.range_count && code == EXIT_OK; i++) {
+		const struct txn_part copy = part_at(call, i), *part = &copy;
 		const struct policy *home = NULL;
 
 		code = subject_home_for_write(&call->session, part->key, &home);
@@ -228,6 +243,9 @@ static int failed(struct txn_call *call)
 		int code = txn_document_sets_alias(&call->document, bytes_of(key.data, key.size))
 				   ? fail(invocation, "DOM-K003", what, "choose another alias",
 					     "the alias %s belongs to another subject", text)
+			   : txn_document_has_range(&call->document, bytes_of(key.data, key.size))
+				   ? fail(invocation, "DOM-K003", what, "read the range again and retry",
+					     "a key has entered, left or changed under %s", text)
 				   : fail(invocation, "DOM-K003", what,
 					     "read the expected keys again and retry with their current versions",
 					     "the current version of %s is %llu", text,
@@ -243,26 +261,35 @@ static int failed(struct txn_call *call)
 	return fail(invocation, error_code_of(status, false), what, NULL, "%s", dom_call_message(call->call));
 }
 
+static json_t *written_item(const struct txn_call *call, struct bytes key)
+{
+	json_t *item = json_object();
+
+	set_bytes(item, "key", form_of(call->session.invocation, "key-format"), key);
+	set(item, "version", json_id(dom_call_version(call->call, 0)));
+	set(item, "written_at", json_time_us((uint64_t)dom_call_written_us(call->call, 0)));
+	set(item, "served_by", json_string(dom_call_served_by(call->call)));
+	if (dom_call_degraded(call->call))
+		set(item, "degraded", json_true());
+	return item;
+}
+
 /* One item for each key that was written. */
 static int print_written(const struct txn_call *call)
 {
 	const struct invocation *invocation = call->session.invocation;
 	json_t *items = json_array(), *version = json_id(dom_call_version(call->call, 0));
 
-	for (uint32_t i = 0; i < call->count; i++) {
-		json_t *item;
+	for (uint32_t i = 0; i < call->document.range_count; i++) {
+		for (size_t row = 0; row < dom_call_rows(call->deleted[i]); row++) {
+			const dom_bytes key = dom_call_key(call->deleted[i], row);
 
-		if (call->parts[i].kind == TXN_EXPECT)
-			continue;
-		item = json_object();
-		set_bytes(item, "key", form_of(invocation, "key-format"), call->parts[i].key);
-		set(item, "version", json_incref(version));
-		set(item, "written_at", json_time_us((uint64_t)dom_call_written_us(call->call, 0)));
-		set(item, "served_by", json_string(dom_call_served_by(call->call)));
-		if (dom_call_degraded(call->call))
-			set(item, "degraded", json_true());
-		json_array_append_new(items, item);
+			json_array_append_new(items, written_item(call, bytes_of(key.data, key.size)));
+		}
 	}
+	for (uint32_t i = 0; i < call->count; i++)
+		if (call->parts[i].kind != TXN_EXPECT)
+			json_array_append_new(items, written_item(call, call->parts[i].key));
 	if (dom_call_degraded(call->call))
 		fputs("degraded: one replica is unavailable; this write is stored on the other and acknowledged by the "
 		      "witness\n",
@@ -274,15 +301,40 @@ static int print_written(const struct txn_call *call)
 	return EXIT_OK;
 }
 
+/* False: call->call is the scan that failed, or NULL without memory. */
+static bool delete_ranges(struct txn_call *call, dom_txn *txn)
+{
+	dom_options options = DOM_OPTIONS;
+
+	options.timeout_ms = call->options.timeout_ms;
+	options.policy = call->options.policy;
+	for (uint32_t i = 0; i < call->document.range_count; i++) {
+		dom_call *scan = dom_txn_scan(txn, &call->document.ranges[i], &options);
+
+		if (scan == NULL || dom_call_wait(scan) != DOM_OK) {
+			call->call = scan;
+			return false;
+		}
+		call->deleted[i] = scan;
+		dom_txn_delete_scanned(txn, scan);
+	}
+	return true;
+}
+
 static int commit(struct txn_call *call)
 {
 	dom_txn *txn = dom_txn_new(call->session.client);
 
+	if (txn != NULL && !delete_ranges(call, txn)) {
+		dom_txn_free(txn);
+		txn = NULL;
+	}
 	for (uint32_t i = 0; txn != NULL && i < call->count; i++)
 		client_txn_add(txn, &call->parts[i]);
 	for (uint32_t i = 0; txn != NULL && i < call->document.alias_count; i++)
 		client_txn_add_alias(txn, &call->parts[call->count + i]);
-	call->call = txn == NULL ? NULL : dom_txn_commit(txn, &call->options);
+	if (txn != NULL)
+		call->call = dom_txn_commit(txn, &call->options);
 	if (call->call == NULL)
 		return fail(call->session.invocation, "DOM-X001", "out of memory", NULL, NULL);
 	return dom_call_wait(call->call) == DOM_OK ? print_written(call) : failed(call);

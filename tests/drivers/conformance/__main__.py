@@ -17,18 +17,26 @@ from adapter import Adapter
 from cluster import OUT
 from driver import Driver, describe, each
 from faults import histories_under_faults
+from http_port import HttpPort
 
 Test = Callable[[list[Driver]], Awaitable[None]]
+HTTP_CHECKS = [*transactions.SHARED_CHECKS, listing.subject_lists_resume, listing.index_of_one_home,
+               options.requests_for_another_place, options.required_home]
+
+
+async def each_and_http(drivers: list[Driver], check: Callable[[Driver], Awaitable[None]]) -> None:
+    await each([*drivers, HttpPort(drivers[0])] if check in HTTP_CHECKS else drivers, check)
 
 
 def select_tests(part: str) -> dict[str, Test]:
     checks = [*api.CHECKS, *counters.CHECKS, *transactions.CHECKS, *listing.CHECKS, *options.CHECKS, *feeds.CHECKS]
-    cheap: dict[str, Test] = {check.__name__: partial(each, check=check) for check in checks}
+    cheap: dict[str, Test] = {check.__name__: partial(each_and_http, check=check) for check in checks}
     cheap |= {test.__name__: test for test in (outages.replies_are_lost, outages.node_is_unreachable)}
     faults = {"faults": histories_under_faults}
     parts = {"all": cheap | faults, "api": cheap} | {name: {name: test} for name, test in (cheap | faults).items()}
     parts["feeds"] = {check.__name__: cheap[check.__name__] for check in feeds.CHECKS}
     parts["transactions"] = {name: test for name, test in cheap.items() if "transaction" in name}
+    parts["http"] = {check.__name__: cheap[check.__name__] for check in HTTP_CHECKS}
     return parts.get(part) or sys.exit(f"PART must be one of: {' '.join(parts)}")
 
 

@@ -30,6 +30,9 @@ class Driver:
         await client.ok("connect", **connect_options(credentials, as_text) | options)
         return client
 
+    async def connect_as(self, principal: str) -> Client:
+        return await self.connect(await Credentials.issue("dub", principal))
+
     async def connect_regions(self) -> None:
         for region, client in self.clients.items():
             await client.ok("connect", **connect_options(Credentials(region)))

@@ -80,7 +80,7 @@ async def subject_lists_resume(driver: Driver) -> None:
     equal(page.items("rows"), [[name.hex(), "us"] for name in names[:3]])
     options["cursor"] = page.text("cursor")
     equal(await first_column(driver.peer.nyc, "subject_list", **options), names[3:])
-    last = await driver.peer.nyc.ok("subject_page", limit=3, **options)
+    last = await driver.nyc.ok("subject_page", limit=3, **options)
     equal((last.items("rows"), last.text("cursor")), ([[names[3].hex(), "us"]], ""))
 
 

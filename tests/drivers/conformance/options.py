@@ -80,6 +80,18 @@ async def places_need_no_region(driver: Driver) -> None:
     await driver.dub.refused("residency_refused", "get", key=key, read_for="asia/jp")
 
 
+async def requests_for_another_place(driver: Driver) -> None:
+    client, subject = driver.dub, driver.key("cust", "party")
+    for key in (driver.key("eu", "other-party"), subject + b"/k"):
+        await client.put(key, b"1", written_for=HERE, home="eu")
+        await client.refused("residency_refused", "put", key=key, value=b"2", written_for=ABROAD)
+        await client.refused("residency_refused", "transaction", steps=[("add", key, 1)], written_for=ABROAD)
+        await client.refused("residency_refused", "get", key=key, read_for=ABROAD)
+        await client.refused("residency_refused", "transaction", steps=[("get", key)], read_for=ABROAD)
+        await client.refused("invalid", "get", key=key, read_for="not/a/place!")
+        equal(await client.get(key, read_for=HERE), b"1")
+
+
 async def required_home(driver: Driver) -> None:
     client, new, plain = driver.dub, driver.key("cust", "required"), driver.key("world", "required")
     steps = [("put", new + b"/k", b"1"), ("put", plain, b"1")]
@@ -87,9 +99,9 @@ async def required_home(driver: Driver) -> None:
     await client.refused("policy_mismatch", "transaction", steps=[(*step[:2], b"2") for step in steps],
                          require_home="eu")
     equal([await client.get(key) for _, key, _ in steps], [b"1", b"1"])
-    equal((await client.ok("subject_get", subject=new)).text("home"), "us")
+    equal((await driver.peer.dub.ok("subject_get", subject=new)).text("home"), "us")
     await client.refused("invalid", "put", key=new, value=b"1", home="eu", require_home="us")
-    await client.refused("invalid", "delete", key=new, require_home="us")
+    await driver.peer.dub.refused("invalid", "delete", key=new, require_home="us")
 
 
-CHECKS = [same_options, places_need_no_region, required_home]
+CHECKS = [same_options, places_need_no_region, requests_for_another_place, required_home]

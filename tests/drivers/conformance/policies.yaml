@@ -10,7 +10,7 @@ policies:
     access_log: true
   local: { store_in: ["*"], spread: region, shards: 1, read_from: ["*"], write_from: ["*"], reads: local }
   eu: { store_in: [eu/ie], copies: 1, shards: 1, read_from: [eu], write_from: [eu], access_log: true }
-  us: { store_in: [us], copies: 1, shards: 1, read_from: ["*"], write_from: ["*"] }
+  us: { store_in: [us], copies: 1, shards: 1, read_from: ["*"], write_from: ["*"], transit: any }
   cache: { store_in: [eu/ie], copies: 1, shards: 1, ttl: 24h }
 bindings:
   "world/": world

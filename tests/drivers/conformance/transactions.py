@@ -1,13 +1,33 @@
 """Transactions that only read, and those with ranges and additions."""
 import asyncio
 
-from cluster import Credentials
+from adapter import Client
+from cluster import PLACES
 from driver import Driver
-from expect import equal
+from expect import equal, require
+
+Step = tuple[object, ...]
+INT64_MIN, INT64_MAX = -2**63, 2**63 - 1
 
 
-def has_ranges_and_additions(driver: Driver) -> bool:
-    return driver.name.startswith("python")
+def scan(prefix: bytes, start: bytes = b"", end: bytes = b"", limit: int = 0, reverse: bool = False,
+         keys_only: bool = False, action: str = "scan") -> Step:
+    """The bounds are given without the prefix."""
+    return action, prefix, start and prefix + start, end and prefix + end, limit, reverse, keys_only
+
+
+def delete_prefix(prefix: bytes, start: bytes = b"", end: bytes = b"", limit: int = 0, reverse: bool = False) -> Step:
+    return scan(prefix, start, end, limit, reverse, action="delete_prefix")
+
+
+def tag_of(driver: Driver, name: str) -> bytes:
+    return f"world/{{{driver.name}-{name}}}/".encode()
+
+
+async def reads_of(client: Client, prefix: bytes, *steps: Step) -> str:
+    """What the transaction read, without the prefix and separated by spaces."""
+    reply = await client.ok("transaction", steps=list(steps))
+    return " ".join((read or b"-").removeprefix(prefix).decode() for read in reply.reads)
 
 
 async def read_only_transaction_does_not_starve(driver: Driver) -> None:
@@ -20,17 +40,16 @@ async def read_only_transaction_does_not_starve(driver: Driver) -> None:
 
 
 async def scanning_transaction_does_not_starve(driver: Driver) -> None:
-    if not driver.name.startswith("python"):
-        return
     client, a, absent = driver.dub, driver.key("us", "scanned"), driver.key("eu", "unscanned")
     day, homeless = driver.key("eu", "busy") + b"/{day}/", driver.key("cust", "homeless") + b"/"
     await client.put(a, b"a")
     await client.put(day + b"1", b"old")
-    reply = await client.ok("transaction", steps=[("scan", day), ("contend", day + b"1", b"new")])
-    equal((reply.number("attempts"), reply.reads), (1, [b"old"]))
-    steps = [("scan", day), ("get_many", a, absent), ("scan", homeless), ("contend", day + b"2", b"added")]
+    reply = await client.ok("transaction", steps=[scan(day), scan(day, b"2", b"1"), ("contend", day + b"1", b"new")])
+    equal((reply.number("attempts"), reply.reads), (1, [day + b"1=old"]))
+    steps = [scan(day), ("get_many", a, absent), scan(homeless), scan(day, limit=1, keys_only=True),
+             ("contend", day + b"2", b"added")]
     reply = await client.ok("transaction", steps=steps)
-    equal((reply.number("attempts"), reply.reads[-4:]), (2, [b"new", b"added", b"a", None]))
+    equal((reply.number("attempts"), reply.reads), (2, [day + b"1=new", day + b"2=added", b"a", None, day + b"1="]))
 
     async def keep_writing(key: bytes) -> None:
         while not reading.done():
@@ -46,7 +65,7 @@ async def read_only_transaction_takes_any_condition(driver: Driver) -> None:
     large_version = (await client.ok("upload", key=large, chunk=bytes(1000), count=1100)).version
     steps = [("expect", large, large_version), ("expect", small, await client.put(small, b"1"))]
     for principal in ("reader", "writer"):
-        other = await driver.connect(await Credentials.issue("dub", principal))
+        other = await driver.connect_as(principal)
         await other.ok("transaction", steps=steps)
         lost = await other.refused("conflict", "transaction", steps=[steps[1], ("expect", large, 0)])
         equal((lost.data("key"), lost.version), (large, large_version))
@@ -54,55 +73,120 @@ async def read_only_transaction_takes_any_condition(driver: Driver) -> None:
         await other.ok("close")
 
 
-async def ranges_in_transactions(driver: Driver) -> None:
-    if not has_ranges_and_additions(driver):
-        return
+async def transactions_scan_ranges(driver: Driver) -> None:
+    client, tag = driver.dub, tag_of(driver, "scanned")
+    await client.ok("transaction", steps=[("put", tag + name, b"1") for name in (b"a", b"c", b"e", b"g")])
+    for step, wanted in ((scan(tag), "a=1 c=1 e=1 g=1"), (scan(tag, reverse=True), "g=1 e=1 c=1 a=1"),
+                         (scan(tag, limit=2), "a=1 c=1"), (scan(tag, limit=1, reverse=True), "g=1"),
+                         (scan(tag, b"c", b"g"), "c=1 e=1"), (scan(tag, b"c", b"g", reverse=True), "e=1 c=1"),
+                         (scan(tag, b"g", b"c"), ""), (scan(tag, b"d", keys_only=True), "e= g=")):
+        equal(await reads_of(client, tag, step), wanted)
+    own: list[Step] = [("delete", tag + b"a"), ("put", tag + b"b", b""), ("add", tag + b"c", 2),
+                       ("add", tag + b"d", -1), ("keep", tag + b"g", b"own"), ("put", tag[:-1], b"outside")]
+    equal(await reads_of(client, tag, *own, scan(tag, limit=3), scan(tag, limit=2, reverse=True)),
+          "b= c=3 d=-1 g=own e=1")
+    equal(await reads_of(client, tag, delete_prefix(tag, b"c", b"g", 2, reverse=True)), "2")
+    equal(await reads_of(client, tag, scan(tag)), "b= c=3 g=own")
+    equal(await reads_of(client, tag, delete_prefix(tag), ("put", tag + b"c", b"again")), "3")
+    equal(await reads_of(client, tag, scan(tag)), "c=again")
+
+
+async def phantoms_fail_transactions(driver: Driver) -> None:
     client, other = driver.dub, driver.key("world", "ranges")
     day, homeless = driver.key("cust", "booked") + b"/day/", driver.key("cust", "homeless") + b"/"
-    steps = [("scan", day), ("interfere", day + b"1", b"first"), ("put", day + b"2", b"own"), ("scan", day)]
-    await client.ok("transaction", steps=[("scan", day), ("put", day + b"0", b"new")], home="eu")
-    reply = await client.ok("transaction", steps=[*steps, ("scan", homeless), ("put", other, b"1")])
-    equal((reply.number("attempts"), reply.reads), (2, [b"new", b"first", b"new", b"first", b"own"]))
-    reply = await client.ok("transaction", steps=[("scan", day), ("interfere", day + b"3", b"last"), ("get", other)])
-    equal((reply.number("attempts"), reply.reads[-2:]), (2, [b"last", b"1"]))
-    subject = driver.key("cust", "booked")
-    hold = (await client.ok("subject_hold", subject=subject, reason="audit", preserve=1)).version
-    await client.refused("held", "transaction", steps=[("delete_prefix", day)])
-    await client.ok("subject_release", subject=subject, version=hold)
-    await client.ok("transaction", steps=[("delete_prefix", day)])
-    equal((await client.ok("transaction", steps=[("scan", day), ("scan", homeless)])).reads, [])
-    await client.refused("invalid", "transaction", steps=[("scan", b"cust/")])
+    await client.ok("transaction", steps=[scan(day), ("put", day + b"b", b""), ("put", day + b"f", b"")], home="eu")
+    write, read = ("put", other, b"1"), ("get", other)
+    # Each change stays, and only one within what was read causes a second run.
+    for step, changed, last, attempts in ((scan(day), b"d", write, 2), (scan(day), b"e", read, 2),
+                                          (scan(day, keys_only=True), b"b", write, 2),
+                                          (scan(day, limit=1), b"c", write, 1), (scan(day, limit=1), b"a", write, 2),
+                                          (scan(day, limit=2, reverse=True), b"d", write, 1),
+                                          (scan(day, b"g", b"j"), b"j", write, 1),
+                                          (scan(day, b"g", b"j"), b"g", write, 2)):
+        reply = await client.ok("transaction", steps=[step, ("interfere", day + changed, b"1"), last])
+        equal((step, changed, reply.number("attempts")), (step, changed, attempts))
+    steps = [scan(homeless), scan(day, b"x"), ("interfere", day + b"x", b"1")]
+    reply = await client.ok("transaction", steps=steps)
+    equal((reply.number("attempts"), reply.reads), (2, [day + b"x=1"]))
 
-    reader = await driver.connect(await Credentials.issue("dub", "reader"))
-    await reader.ok("transaction", steps=[("scan", other + b"{1}"), ("get", other)])
-    await reader.refused("access_denied", "transaction", steps=[("scan", day)])
-    await reader.ok("close")
+
+async def ranges_in_transactions_are_refused(driver: Driver) -> None:
+    client, tag, subject = driver.dub, tag_of(driver, "refused"), driver.key("cust", "preserved")
+    for wide in (b"", b"cust/", subject, b"world/", b"world/{open"):
+        for step in (scan(wide), delete_prefix(wide)):
+            refused = await client.refused("invalid", "transaction", steps=[step])
+            require("within one subject" in refused.message, str(refused))
+    await client.refused("too_large", "transaction", steps=[scan(tag + b"%d" % number) for number in range(101)])
+    await client.put(subject + b"/k", b"1", home="eu")
+    await client.refused("residency_refused", "transaction", steps=[scan(subject + b"/")], read_for=PLACES["nyc"])
+    hold = (await driver.peer.dub.ok("subject_hold", subject=subject, reason="audit", preserve=1)).version
+    await client.refused("held", "transaction", steps=[delete_prefix(subject + b"/")])
+    await driver.peer.dub.ok("subject_release", subject=subject, version=hold)
+
+    await client.put(tag + b"k", b"1")
+    reader, writer = [await driver.connect_as(principal) for principal in ("reader", "writer")]
+    equal(await reads_of(reader, tag, scan(tag, end=b"k"), scan(tag, b"k")), "k=1")
+    await reader.refused("access_denied", "transaction", steps=[scan(subject + b"/")])
+    for other in (reader, writer):
+        await other.refused("access_denied", "transaction", steps=[delete_prefix(tag)])
+        await other.refused("access_denied", "transaction", steps=[("add", tag + b"k", 1)])
+        await other.ok("close")
 
 
 async def additions_in_transactions(driver: Driver) -> None:
-    if not has_ranges_and_additions(driver):
-        return
-    client, shop = driver.dub, driver.key("cust", "shop") + b"/balance"
-    payers = [driver.key("world", f"payer{number}") for number in range(20)]
+    client, watcher, shop = driver.dub, driver.peer.dub, driver.key("cust", "shop") + b"/balance"
+    payers, watch = [driver.key("world", f"payer{number}") for number in range(20)], f"shop-{driver.name}"
     await client.ok("transaction", steps=[("add", shop, 0), *(("add", payer, 1) for payer in payers)], home="us")
-    await client.ok("watch_open", watch="shop", prefix=shop)
-    equal((await client.ok("watch_next", watch="shop")).text("event"), "gap")
-    await asyncio.gather(*(client.ok("transaction", steps=[("add", payer, -1, 0), ("add", shop, 1)])
-                           for payer in payers))
-    refused = await client.refused("out_of_bounds", "transaction", steps=[("add", payers[0], -1, 0), ("add", shop, 1)])
-    equal((refused.number("counter"), await client.get(shop)), (0, b"20"))
+    await watcher.ok("watch_open", watch=watch, prefix=shop)
+    equal((await watcher.ok("watch_next", watch=watch)).text("event"), "gap")
+    payments = [[("add", payer, -1, 0, INT64_MAX), ("add", shop, 1)] for payer in payers]
+    replies = await asyncio.gather(*(client.ok("transaction", steps=steps) for steps in payments))
+    equal({reply.number("attempts") for reply in replies}, {1})
+    refused = await client.refused("out_of_bounds", "transaction", steps=payments[0])
+    equal((refused.data("key"), refused.number("counter"), await client.get(shop)), (payers[0], 0, b"20"))
     seen = [(0, 0)]
     while seen[-1][1] < 20:
-        event = await client.ok("watch_next", watch="shop")
+        event = await watcher.ok("watch_next", watch=watch)
         seen.append((event.version, int(event.data("value") or 0)))
     equal(seen, sorted(seen))
-    await client.ok("watch_close", watch="shop")
-
-    writer = await driver.connect(await Credentials.issue("dub", "writer"))
-    await writer.refused("access_denied", "transaction", steps=[("add", payers[0], 1)])
-    await writer.ok("close")
+    await watcher.ok("watch_close", watch=watch)
 
 
+async def transactions_add_within_bounds(driver: Driver) -> None:
+    client, key, other = driver.dub, driver.key("world", "bounded"), driver.key("us", "unwritten")
+
+    async def refused(*numbers: int) -> int:
+        steps = [("put", other, b"1"), ("add", key, *numbers)]
+        return (await client.refused("out_of_bounds", "transaction", steps=steps)).number("counter")
+
+    equal(await refused(6, 0, 5), 0)
+    await client.ok("transaction", steps=[("add", key, 5, 0, 5), ("add", key, -2, 3, 5)])
+    equal([await refused(-4, 0, 5), await refused(INT64_MAX)], [3, 3])
+    await client.ok("transaction", steps=[("add", key, INT64_MAX - 4)])
+    await client.ok("transaction", steps=[("add", key, 1)])
+    equal((await refused(1), await refused(-1, INT64_MAX, INT64_MAX)), (INT64_MAX, INT64_MAX))
+    await client.ok("transaction", steps=[("add", key, INT64_MIN, -1, -1)])
+    equal((await refused(INT64_MIN), await client.get(key)), (-1, b"-1"))
+    for steps in ([("add", key, 1, 1, 0)], [("put", key, b"1"), ("add", key, 1)], [("add", key, 1), ("delete", key)]):
+        await client.refused("invalid", "transaction", steps=steps)
+    await client.put(key, b"1.0")
+    await client.refused("invalid", "transaction", steps=[("put", other, b"1"), ("add", key, 1)])
+    equal(await client.get(other), None)
+
+
+async def transactions_read_their_additions(driver: Driver) -> None:
+    client, tag = driver.dub, tag_of(driver, "summed")
+    key, large = tag + b"n", 2**53 + 1
+    equal(await reads_of(client, tag, ("add", key, large), ("get", key), ("add", key, -2), ("get_many", key, tag)),
+          f"{large} {large - 2} -")
+    equal(await reads_of(client, tag, ("add", key, 4), ("get", key), delete_prefix(tag, b"o")), f"{large + 2} 0")
+    equal(await reads_of(client, tag, ("put", tag + b"o", b""), delete_prefix(tag), scan(tag), ("get", key)), "2 -")
+    await client.put(key, b"+1")
+    await client.refused("invalid", "transaction", steps=[("add", key, 1), ("get", key), ("throw",)])
+
+
+# HTTP runs these too.
+SHARED_CHECKS = [transactions_scan_ranges, phantoms_fail_transactions, ranges_in_transactions_are_refused,
+                 additions_in_transactions, transactions_add_within_bounds]
 CHECKS = [read_only_transaction_does_not_starve, scanning_transaction_does_not_starve,
-          read_only_transaction_takes_any_condition, ranges_in_transactions,
-          additions_in_transactions]
+          read_only_transaction_takes_any_condition, *SHARED_CHECKS, transactions_read_their_additions]

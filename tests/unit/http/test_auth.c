@@ -148,6 +148,8 @@ static const struct sample {
 	{ "/v1/txn", "POST /v1/txn", W, true, "{\"set_aliases\":[{\"alias\":\"a\",\"subject\":\"k\"}]}" },
 	{ "/v1/read", "POST /v1/read", R, true, "{\"keys\":[\"k\"]}" },
 	{ "/v1/txn", "POST /v1/txn", W, true, "{\"delete\":[\"k\"]}" },
+	{ "/v1/read", "POST /v1/read", R, true, "{\"scan\":{\"prefix\":\"k\"}}" },
+	{ "/v1/txn", "POST /v1/txn", R, true, "{\"delete_prefix\":[{\"prefix\":\"k\"}]}" },
 	{ "/v1/subjects/", "GET /v1/subjects/k", R | W | H, true, NULL },
 	{ "/v1/subjects/", "PUT /v1/subjects/k?home=p", H, true, NULL },
 	{ "/v1/subjects/", "PUT /v1/subjects/k?move=p", H, true, NULL },

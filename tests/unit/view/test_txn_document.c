@@ -21,7 +21,8 @@ static enum status parse(const char *text)
 		*at = '"';
 	txn_document_free(&document);
 	const enum status status =
-		(strstr(text, "'keys'") ? txn_document_parse_read : txn_document_parse)(bytes_text(json), &document);
+		(strstr(text, "'keys'") || strstr(text, "'scan'") ? txn_document_parse_read : txn_document_parse)(
+			bytes_text(json), &document);
 	free(json);
 	return status;
 }
@@ -77,6 +78,22 @@ static void mistakes_are_named(void **state)
 		{ "{'set_aliases':[{'alias':'a'}]}", "set_aliases[0]: give exactly one" },
 		{ "{'set_aliases':[{'alias':'a','subject':'s'}],'delete_aliases':[{'alias':'a','subject':'s'}]}",
 			"keep one" },
+		{ "{'add':[{'key':'a'}]}", "add[0]: \"amount\" is missing" },
+		{ "{'add':[{'key':'a','amount':9007199254740992}]}", "decimal string" },
+		{ "{'add':[{'key':'a','amount':'9223372036854775808'}]}", "64-bit" },
+		{ "{'add':[{'key':'a','amount':0.5}]}", "64-bit" },
+		{ "{'add':[{'key':'a','amount':1,'min':null}]}", "\"min\" must be" },
+		{ "{'add':[{'key':'a','amount':1,'min':1,'max':0}]}", "lower bound" },
+		{ "{'expect_ranges':['YQ==']}", "expect_ranges[0]: this is not" },
+		{ "{'expect_ranges':['AwABAAAAYQ==']}", "expect_ranges[0]: this is not" }, /* A packed deletion. */
+		{ "{'expect_ranges':[null]}", "must be a string" },
+		{ "{'delete_prefix':['a']}", "delete_prefix[0]: must be an object" },
+		{ "{'delete_prefix':[{}]}", "one subject" },
+		{ "{'delete_prefix':[{'prefix':'a','limit':0}]}", "positive" },
+		{ "{'delete_prefix':[{'prefix':'a','stop':'b'}]}", "unknown field" },
+		{ "{'scan':{'prefix':'a','reverse':1}}", "true or false" },
+		{ "{'scan':{'prefix':'a'},'keys':[]}", "unknown field" },
+		{ "{'scan':{'prefix':'a'},'pending':{'expect':[]}}", "pending: unknown field" },
 		{ "{'keys':[1]}", "keys[0]: must be a string or an object" },
 	};
 
@@ -103,6 +120,8 @@ static void limits(void **state)
 	(void)state;
 	assert_int_equal(parse_repeated("{'keys':[", "'a',", 9999, "'a']}"), STATUS_OK);
 	assert_int_equal(parse_repeated("{'keys':[", "'a',", 10000, "'a']}"), STATUS_TOO_LARGE);
+	assert_int_equal(parse_repeated("{'delete_prefix':[", "{'prefix':'a'},", 99, "{'prefix':'a'}]}"), STATUS_OK);
+	assert_int_equal(parse_repeated("{'delete_prefix':[", "{'prefix':'a'},", 100, "{}]}"), STATUS_TOO_LARGE);
 	assert_int_equal(parse_repeated("{'keys':[", "[],", 100000, ""), STATUS_TOO_LARGE);
 	assert_int_equal(parse_repeated("{'put':[{'key':'a','value':'\\'", ",", 100000, "'}]}"), STATUS_OK);
 	assert_int_equal(parse_repeated("{'keys':['", "k", KEY_SIZE_MAX + 1, "']}"), STATUS_TOO_LARGE);
