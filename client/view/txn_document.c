@@ -13,6 +13,7 @@
 #include "base/random.h"
 #include "base/text.h"
 #include "base/units.h"
+#include "client/txn/scan.h"
 #include "wire/command_add.h"
 #include "wire/txn_range.h"
 
@@ -398,10 +399,11 @@ static bool check_range_list(struct parser *parser, const json_t *list, const ch
 	       reject(parser, STATUS_TOO_LARGE, "\"%s\" has more than 100 ranges", name);
 }
 
-/* A condition is what dom_call_condition() gave: one packed part for each page of a scan. */
+/* A condition is what dom_call_condition() gave: the scan's request, which is dropped, and a part for each page. */
 static bool parse_condition(struct parser *parser, const json_t *item)
 {
 	struct txn_document *document = parser->document;
+	const uint32_t first = document->count;
 	struct bytes condition = { 0 };
 	struct unpacker parts;
 	struct txn_range range;
@@ -410,6 +412,8 @@ static bool parse_condition(struct parser *parser, const json_t *item)
 	if (!keep(parser, item, true, "condition", &condition))
 		return false;
 	for (unpack_init(&parts, condition); txn_part_next(&parts, &part);) {
+		if (part.kind == TXN_SCAN_REQUEST)
+			continue;
 		if (!part.is_range || part.key.size > KEY_SIZE_MAX || !txn_range_of(&part, &range))
 			parts.bad = true;
 		else if (document->count == DOM_TXN_RANGES_MAX)
@@ -418,7 +422,8 @@ static bool parse_condition(struct parser *parser, const json_t *item)
 		else
 			document->parts[document->count++] = part;
 	}
-	return !parts.bad || reject(parser, STATUS_INVALID, "this is not the \"condition\" that a scan returned");
+	return (!parts.bad && (condition.size == 0 || document->count > first)) ||
+	       reject(parser, STATUS_INVALID, "this is not the \"condition\" that a scan returned");
 }
 
 static bool parse_conditions(struct parser *parser, const json_t *root)

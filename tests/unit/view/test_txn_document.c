@@ -85,7 +85,8 @@ static void mistakes_are_named(void **state)
 		{ "{'add':[{'key':'a','amount':1,'min':null}]}", "\"min\" must be" },
 		{ "{'add':[{'key':'a','amount':1,'min':1,'max':0}]}", "lower bound" },
 		{ "{'expect_ranges':['YQ==']}", "expect_ranges[0]: this is not" },
-		{ "{'expect_ranges':['AwABAAAAYQ==']}", "expect_ranges[0]: this is not" }, /* A packed deletion. */
+		{ "{'expect_ranges':['AwABAAAAYQ==']}", "expect_ranges[0]: this is not" },     /* A packed deletion. */
+		{ "{'expect_ranges':['AgABAAAAYQEAAABi']}", "expect_ranges[0]: this is not" }, /* A packed put. */
 		{ "{'expect_ranges':[null]}", "must be a string" },
 		{ "{'delete_prefix':['a']}", "delete_prefix[0]: must be an object" },
 		{ "{'delete_prefix':[{}]}", "one subject" },
