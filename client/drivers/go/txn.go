@@ -35,6 +35,8 @@ type Txn struct {
 	ended     bool
 	reads     map[string]Entry
 	ranges    []byte               // The conditions of all scans.
+	scans     map[Range]string     // The last condition of each scan that has one.
+	snapshot  map[Range]scanned    // The scans of the run before, read again.
 	instants  int                  // The reads have seen at most one state of the keys unless this exceeds 1.
 	expected  map[expectation]bool // The arguments of Expect.
 	writes    map[string]txnWrite
@@ -80,7 +82,7 @@ func (c *Client) Transaction(ctx context.Context, fn func(*Txn) error, opts ...O
 	place := c.turns.newTurn(deadline)
 	defer place.leave()
 	var previous expectation
-	var readBefore []string
+	var lost *Txn
 	for backoff := firstBackoff; ; {
 		t := &Txn{
 			ctx:       ctx,
@@ -88,13 +90,14 @@ func (c *Client) Transaction(ctx context.Context, fn func(*Txn) error, opts ...O
 			options:   o,
 			turn:      place,
 			reads:     map[string]Entry{},
+			scans:     map[Range]string{},
 			expected:  map[expectation]bool{},
 			writes:    map[string]txnWrite{},
 			additions: map[string][]txnAddition{},
 			aliases:   map[txnAlias]int64{},
 		}
 		place.attempt.Store(t)
-		result, conflict, err := t.attempt(fn, readBefore)
+		result, conflict, err := t.attempt(fn, lost)
 		if conflict == nil {
 			return result, err
 		}
@@ -103,11 +106,9 @@ func (c *Client) Transaction(ctx context.Context, fn func(*Txn) error, opts ...O
 		if (explicit && failed == previous) || time.Until(deadline) < pause {
 			return WriteResult{}, conflict
 		}
-		previous, readBefore = failed, nil
-		for key := range t.reads {
-			if !t.hasWrites() {
-				readBefore = append(readBefore, key)
-			}
+		previous, lost = failed, nil
+		if !t.hasWrites() {
+			lost = t
 		}
 		if conflict.Key != "" {
 			place.join(true, conflict.Key)
@@ -130,11 +131,13 @@ func (c *Client) Transaction(ctx context.Context, fn func(*Txn) error, opts ...O
 }
 
 // attempt runs fn once. It returns a conflict only from its own commit or validation, never one that fn returned.
-// readBefore are the keys of a run that only read, and lost. This run gets them as of one instant.
-func (t *Txn) attempt(fn func(*Txn) error, readBefore []string) (result WriteResult, conflict *Error, err error) {
-	// If they are too large together, fn reads them itself.
-	if err := t.fetch(readBefore, true); err != nil && !errors.Is(err, ErrTooLarge) {
-		return result, nil, err
+// lost is the run before, if that only read. This run gets a snapshot of what it read.
+func (t *Txn) attempt(fn func(*Txn) error, lost *Txn) (result WriteResult, conflict *Error, err error) {
+	if lost != nil {
+		// If the snapshot is too large, fn reads for itself.
+		if err := t.readAgain(lost); err != nil && !errors.Is(err, ErrTooLarge) {
+			return result, nil, err
+		}
 	}
 	fnErr := t.run(fn)
 	if fnErr == nil {

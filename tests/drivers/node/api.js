@@ -386,3 +386,19 @@ nodeTest('a test node has the policies of the application, and leaves nothing be
 	assert.ok(!fs.existsSync(node.environment.DOMCTL_CERTS));
 	await assert.rejects(domicile.startTestNode({ policies: 'absent.yaml' }), /absent\.yaml/);
 });
+
+test('a transaction adds 64-bit amounts, and reports a counter in their type', async (client) => {
+	const key = '{sums}/n', add = (amount, bounds) => client.transaction((txn) => txn.add(key, amount, bounds));
+	await add(1);
+	await assert.rejects(add(1, { max: 1 }), { code: 'DOM_OUT_OF_BOUNDS', value: 1, key: Buffer.from(key) });
+	await assert.rejects(add(1n, { max: 1 }), { value: 1n });
+	await add(Number.MAX_SAFE_INTEGER);
+	await assert.rejects(add(1, { max: 0 }), { value: 2n ** 53n });
+	for (const amount of [2 ** 53, 0.5, 2n ** 63n]) await assert.rejects(add(amount), RangeError);
+	await assert.rejects(client.transaction((txn) => txn.scan('{sums}/', { home: 'eu' })), TypeError);
+	await assert.rejects(client.transaction((txn) => {
+		txn.deletePrefix('{sums}/').catch(() => {});
+		txn.put('{sums}/new', '');
+	}), /is an await missing/);
+	assert.deepEqual(await client.get('{sums}/new'), null);
+});

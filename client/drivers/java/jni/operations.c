@@ -122,6 +122,21 @@ jlong NATIVE(txnScan, jlong client, jobjectArray key_arrays, jobjectArray value_
 	return arguments_end(&args, call);
 }
 
+jlong NATIVE(txnSnapshot, jlong client, jobjectArray key_arrays, jbyteArray range_array, jobject options)
+{
+	struct arguments args = arguments_begin(env, options);
+	const dom_bytes *keys = copy_arrays(&args, key_arrays);
+	const dom_bytes ranges = copy_bytes(&args, range_array);
+	dom_txn *txn = args.failed ? NULL : dom_txn_new(to_pointer(client));
+
+	if (txn == NULL)
+		return arguments_end(&args, NULL);
+	for (jsize i = 0, count = (*env)->GetArrayLength(env, key_arrays); i < count; i++)
+		dom_txn_expect(txn, keys[i], 0);
+	dom_txn_expect_range(txn, ranges);
+	return arguments_end(&args, dom_txn_snapshot(txn, &args.options));
+}
+
 jlong NATIVE(commit, jlong client, jobjectArray expected_arrays, jlongArray version_array, jbyteArray range_array,
 	jobjectArray key_arrays, jobjectArray value_arrays, jlongArray expiry_array, jobjectArray counter_arrays,
 	jlongArray addition_array, jobjectArray alias_arrays, jlongArray alias_expiry_array, jobject options)

@@ -309,6 +309,13 @@ static dom_call *start_txn_check(struct arguments *args, const struct request *r
 	return txn != NULL ? dom_txn_check(txn, &request->options) : NULL;
 }
 
+static dom_call *start_txn_snapshot(struct arguments *args, const struct request *request)
+{
+	dom_txn *txn = next_txn(args, request);
+
+	return txn != NULL ? dom_txn_snapshot(txn, &request->options) : NULL;
+}
+
 static dom_call *start_txn_scan(struct arguments *args, const struct request *request)
 {
 	const dom_range range = next_range(args);
@@ -544,6 +551,7 @@ static const struct function {
 	{ "txnRead", .start = start_txn_read },
 	{ "txnCheck", .start = start_txn_check },
 	{ "txnScan", .start = start_txn_scan },
+	{ "txnSnapshot", .start = start_txn_snapshot },
 	{ "put", .with_pair = dom_put },
 	{ "cas", .start = start_cas },
 	{ "add", .start = start_add },

@@ -57,6 +57,7 @@ export interface Addon {
 	getMany: Operation<[keys: Bytes[]]>;
 	txnRead: Operation<[keys: Bytes[]]>;
 	txnCheck: Operation<[steps: Step[]]>;
+	txnSnapshot: Operation<[steps: Step[]]>;
 	txnScan: Operation<[range: Range, cursor: undefined, limit: number, writes: Step[]]>;
 	put: Operation<[key: Bytes, value: Bytes]>;
 	cas: Operation<[key: Bytes, version: bigint, value: Bytes]>;

@@ -46,7 +46,7 @@ function additionOf(amount, bounds) {
 	return [validate.int64(amount, 'amount'), min, max].map((number) => BigInt.asUintN(64, number));
 }
 
-/** The value after the additions. The commit checks their bounds. @param {Buffer | null} value @param {bigint[][]} all */
+/** The commit checks the bounds. @param {Buffer | null} value @param {bigint[][]} all */
 function afterAdditions(value, all) {
 	const text = value?.toString('latin1') ?? '0';
 	if (!COUNTER.test(text))

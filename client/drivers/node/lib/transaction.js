@@ -3,12 +3,16 @@
 /** @import * as api from './domicile' */
 /** @import { Step } from './addon' */
 /** @import { Channel } from './channel' */
+/** @import { Result } from './results' */
+/** @typedef {{ rows: api.Row[], condition: Buffer | null }} Scanned No condition: the bounds exclude every key. */
 
 const { setImmediate } = require('node:timers');
 const { setTimeout: sleep } = require('node:timers/promises');
 const { throwIfAborted, unlessAborted } = require('./abort');
 const { additionOf, afterAdditions, narrow } = require('./counter');
-const { CancelledError, ClosedError, ConflictError, InvalidError, OutOfBoundsError, TooLargeError } = require('./errors');
+const {
+	CancelledError, ClosedError, ConflictError, InvalidError, OutOfBoundsError, TooLargeError,
+} = require('./errors');
 const { native } = require('./native');
 const { Turn } = require('./turns');
 const validate = require('./validate');
@@ -21,6 +25,11 @@ const OK = 0; // DOM_OK
 /** A Map key that is distinct for distinct bytes. @param {Buffer} key */
 function idOf(key) {
 	return key.toString('latin1');
+}
+
+/** The application may change what it is given. @param {api.Row} row */
+function withOwnBuffers(row) {
+	return Object.assign(row, { key: Buffer.from(row.key), value: row.value && Buffer.from(row.value) });
 }
 
 /** @param {Buffer} key @param {bigint} version */
@@ -50,6 +59,10 @@ class Transaction {
 	#reads = new Map();
 	/** @type {Step[]} The conditions of all scans. */
 	#ranges = [];
+	/** @type {Map<string, Step>} The last condition for each set of a scan's arguments. */
+	#scans = new Map();
+	/** @type {Map<string, () => Scanned>} The scans of the run before, read again. */
+	#snapshot = new Map();
 	/** The reads have seen at most one state of the keys unless this exceeds 1. */
 	#instants = 0;
 	/** @type {Step[]} The calls of expect(). */
@@ -127,17 +140,48 @@ class Transaction {
 	}
 
 	/** @param {api.Bytes} given @param {validate.Checked<typeof validate.TRANSACTION_SCAN>} options */
-	async #rows(given, { limit = 0, ...bounds } = {}) {
+	async #rows(given, { limit = 0, start, end, reverse = 0, keysOnly = 0 } = {}) {
 		const prefix = this.#useKey(validate.bytes(given, 'prefix'));
+		const id = [...[prefix, start, end].map((key) => key?.toString('hex')), limit, reverse, keysOnly].join();
 		const writes = this.#writeSteps().filter(({ key }) => prefix.equals(key.subarray(0, prefix.length)));
-		const waiting = this.#turn.beforeRead([idOf(prefix)]);
+		const { rows, condition } = (writes.length === 0 && this.#snapshot.get(id)?.()) ||
+			await this.#scan({ prefix, start, end, reverse, keysOnly }, limit, writes);
+		if (condition) {
+			this.#ranges.push({ key: prefix, condition });
+			this.#scans.set(id, { key: prefix, condition });
+		}
+		return rows;
+	}
+
+	/**
+	 * @param {import('./addon').Range & { prefix: Buffer }} range @param {number} limit @param {Step[]} writes
+	 * @returns {Promise<Scanned>}
+	 */
+	async #scan(range, limit, writes) {
+		const waiting = this.#turn.beforeRead([idOf(range.prefix)]);
 		if (waiting) await waiting;
-		const range = { prefix, ...bounds };
 		const result = await this.#channel.call(native.txnScan, this.#readOptions, range, undefined, limit, writes);
-		const { condition } = result.check();
-		if (condition) this.#ranges.push({ key: prefix, condition });
-		this.#instants += result.isSnapshot ? 1 : 2;
-		return result.rows.map((row) => result.toRow(row));
+		const { rows, condition, isSnapshot } = result.check();
+		if (condition) this.#instants += isSnapshot ? 1 : 2;
+		return { rows: rows.map((row) => result.toRow(row)), condition };
+	}
+
+	/** Reads the keys and repeats the scans of a run that only read, as of one instant. @param {Transaction} lost */
+	async #readAgain(lost) {
+		const keys = [...lost.#reads.values()].map(({ key }) => key);
+		if (lost.#scans.size === 0) return await this.#fetch(native.getMany, keys);
+		const steps = [...keys.map((key) => ({ key, version: 0n })), ...lost.#scans.values()];
+		const result = (await this.#channel.call(native.txnSnapshot, this.#readOptions, steps)).check();
+		this.#record(keys, result);
+		this.#instants = 1;
+		let first = keys.length;
+		for (const id of lost.#scans.keys()) {
+			let last = first;
+			while (result.rows[last].key) last++; // A row without a key has the scan's condition.
+			const rows = result.rows.slice(first, last), condition = result.rows[last].value;
+			this.#snapshot.set(id, () => ({ rows: rows.map((row) => withOwnBuffers(result.toRow(row))), condition }));
+			first = last + 1;
+		}
 	}
 
 	/** @type {api.Transaction['add']} */
@@ -219,6 +263,11 @@ class Transaction {
 		if (waiting) await waiting;
 		const result = await this.#read(start, keys);
 		this.#instants += keys.length === 1 || result.isSnapshot ? 1 : 2;
+		this.#record(keys, result);
+	}
+
+	/** @param {Buffer[]} keys @param {Result} result Begins with a row for each key. */
+	#record(keys, result) {
 		keys.forEach((key, i) => {
 			if (this.#reads.has(idOf(key))) return; // A concurrent read came first.
 			const entry = result.rows[i] ? result.toEntry(result.rows[i]) : null;
@@ -240,11 +289,12 @@ class Transaction {
 
 	/** @returns {Step[]} */
 	#writeSteps() {
-		const counters = [...this.#additions.values()];
-		return [...this.#writes.values(), ...counters.flatMap(({ key, all }) => all.map((addition) => ({ key, addition })))];
+		const additions = [...this.#additions.values()]
+			.flatMap(({ key, all }) => all.map((addition) => ({ key, addition })));
+		return [...this.#writes.values(), ...additions];
 	}
 
-	/** The counter in an OutOfBoundsError has the type of the amounts. @param {import('./results').Result} result */
+	/** The counter in an OutOfBoundsError has the type of the amounts. @param {Result} result */
 	#commitError(result) {
 		const error = result.toError();
 		if (error instanceof OutOfBoundsError && error.key && this.#additions.get(idOf(error.key))?.isNumber)
@@ -301,12 +351,12 @@ class Transaction {
 	 * Returns the function's outcome. Throws only if the commit or the check of the reads fails.
 	 * @template T
 	 * @param {(txn: api.Transaction) => T | Promise<T>} body @param {validate.CallOptions} options
-	 * @param {Buffer[]} readBefore The keys of a run that only read, and lost. This run gets them as of one instant.
+	 * @param {Transaction | undefined} lost The run before, if it only read. This run gets a snapshot of what it read.
 	 * @returns {Promise<{ value: T } | { thrown: unknown }>}
 	 */
-	async #attempt(body, options, readBefore) {
-		if (readBefore.length > 0) {
-			await this.#fetch(native.getMany, readBefore).catch((error) => {
+	async #attempt(body, options, lost) {
+		if (lost) {
+			await this.#readAgain(lost).catch((error) => {
 				if (!(error instanceof TooLargeError)) throw error; // The function reads them itself.
 			});
 		}
@@ -347,21 +397,21 @@ class Transaction {
 	 */
 	static async #repeat(channel, body, options, turn, deadline) {
 		let failedBefore;
-		/** @type {Buffer[]} */
-		let readBefore = [];
+		/** @type {Transaction | undefined} */
+		let lost;
 		for (let backoffMs = BACKOFF_FIRST_MS; ; backoffMs = Math.min(2 * backoffMs, BACKOFF_MAX_MS)) {
 			throwIfAborted(options.signal);
 			const txn = new Transaction(channel, options, turn);
 			let outcome;
 			try {
-				outcome = await txn.#attempt(body, options, readBefore);
+				outcome = await txn.#attempt(body, options, lost);
 			} catch (error) {
 				const pauseMs = Math.random() * backoffMs;
 				if (!(error instanceof ConflictError) || performance.now() + pauseMs >= deadline) throw error;
 				const failed = txn.#failedExpect(error);
 				if (failed && failed === failedBefore) throw error;
 				failedBefore = failed;
-				readBefore = txn.#hasWrites() ? [] : [...txn.#reads.values()].map(({ key }) => key);
+				lost = txn.#hasWrites() ? undefined : txn;
 				const waiting = turn.take(error.key ? idOf(error.key) : undefined);
 				await (waiting ?? unlessAborted(sleep(pauseMs), options.signal));
 				if (waiting && performance.now() >= deadline) throw error;

@@ -1,5 +1,6 @@
 package domicile;
 
+import java.util.List;
 import java.util.Objects;
 
 /** The keys that {@link Transaction#scan} reads or {@link Transaction#deletePrefix} deletes. It is immutable. */
@@ -53,5 +54,19 @@ public final class KeyRange {
     /** Returns a range whose values are read as empty. */
     public KeyRange keysOnly() {
         return new KeyRange(prefix, start, end, limit, flags | Scan.KEYS_ONLY);
+    }
+
+    @Override
+    public boolean equals(Object other) {
+        return other instanceof KeyRange range && fields().equals(range.fields());
+    }
+
+    @Override
+    public int hashCode() {
+        return fields().hashCode();
+    }
+
+    private List<Object> fields() {
+        return List.of(prefix, start, end, limit, flags);
     }
 }

@@ -62,12 +62,13 @@ final class Native {
     static native long erase(long client, byte[] key, int flags, CallOptions options);
     /**
      * A null value deletes its key. A negative expiry time leaves the expiry to the options. Each counter has three
-     * numbers in additions: the amount and both bounds. Each alias is followed by its subject, and a negative expiry time
-     * deletes it. A transaction without writes is only checked, and takes a read's options.
+     * numbers in additions: the amount and both bounds. Each alias is followed by its subject, and a negative expiry
+     * time deletes it. A transaction without writes is only checked, and takes a read's options.
      */
     static native long commit(long client, byte[][] expectedKeys, long[] versions, byte[] ranges, byte[][] writtenKeys,
             byte[][] values, long[] expiriesMs, byte[][] counters, long[] additions, byte[][] aliases,
             long[] aliasExpiriesMs, CallOptions options);
+    static native long txnSnapshot(long client, byte[][] keys, byte[] ranges, CallOptions options);
     /** The writes are as in {@link #commit}. */
     static native long txnScan(long client, byte[][] writtenKeys, byte[][] values, long[] expiriesMs, byte[][] counters,
             long[] additions, byte[] prefix, byte[] start, byte[] end, int limit, int flags, CallOptions options);

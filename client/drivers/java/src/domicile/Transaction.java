@@ -2,7 +2,9 @@ package domicile;
 
 import java.io.ByteArrayOutputStream;
 import java.time.Instant;
+import java.util.ArrayList;
 import java.util.HashMap;
+import java.util.Iterator;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
@@ -43,6 +45,10 @@ public final class Transaction {
     private final Map<Bytes, Long> explicit = new HashMap<>();
     /** The conditions of all scans. */
     private final ByteArrayOutputStream ranges = new ByteArrayOutputStream();
+    /** The last condition of each scan that has one. */
+    private final Map<KeyRange, byte[]> scans = new LinkedHashMap<>();
+    /** The scans of the attempt before, read again. */
+    private final Map<KeyRange, Scanned> snapshot = new HashMap<>();
     private final Writes writes = new Writes();
     /** The expiry time in milliseconds, by alias and subject. */
     private final Map<List<Bytes>, Long> aliases = new LinkedHashMap<>();
@@ -55,6 +61,9 @@ public final class Transaction {
     private WriteResult result;
     private volatile boolean finished;
     private final AtomicInteger openReads = new AtomicInteger();
+
+    /** The condition is null if the bounds exclude every key. */
+    private record Scanned(List<Entry> entries, byte[] condition) { }
 
     private record Expectation(Bytes key, long version) { }
 
@@ -75,12 +84,12 @@ public final class Transaction {
     private static <T> T repeat(Client owner, Function<Transaction, T> function, CallOptions options, Turns.Turn turn,
             long deadline) {
         Optional<Expectation> previous = Optional.empty();
-        List<Bytes> readBefore = List.of();
+        Optional<Transaction> lostReader = Optional.empty();
         for (long backoff = BACKOFF_MIN_NS;; backoff = Math.min(2 * backoff, BACKOFF_MAX_NS)) {
             Transaction attempt = new Transaction(owner, options, turn);
             turn.begin(attempt);
             try {
-                attempt.readAgain(readBefore);
+                lostReader.ifPresent(attempt::readAgain);
                 T value = attempt.apply(function);
                 attempt.commit();
                 return value;
@@ -92,7 +101,7 @@ public final class Transaction {
                     throw conflict;
                 }
                 previous = failed;
-                readBefore = attempt.hasWrites() ? List.of() : List.copyOf(attempt.reads.keySet());
+                lostReader = attempt.hasWrites() ? Optional.empty() : Optional.of(attempt);
                 if (!turn.take(conflict.key())) {
                     LockSupport.parkNanos(pause);
                 } else if (deadline - System.nanoTime() <= 0) {
@@ -133,14 +142,13 @@ public final class Transaction {
      */
     public List<Entry> scan(KeyRange range) {
         requireActive();
-        awaitTurn(List.of(range.prefix));
         Writes.Flat own = writes.under(range.prefix);
-        Reply reply = read(client -> Native.txnScan(client, own.writtenKeys(), own.values(), own.expiriesMs(),
-                own.counters(), own.additions(), range.prefix.array(), range.start.array(), range.end.array(),
-                range.limit, range.flags, options.forReads()), Reply::orThrow);
-        ranges.writeBytes(Bytes.wrap(reply.condition()).array());
-        instants += reply.has(Reply.SNAPSHOT) ? 1 : 2;
-        return reply.mapRows(row -> new Entry(reply, row));
+        Scanned found = own.isEmpty() && snapshot.containsKey(range) ? snapshot.get(range) : fetchRange(range, own);
+        if (found.condition() != null) {
+            ranges.writeBytes(found.condition());
+            scans.put(range, found.condition());
+        }
+        return found.entries();
     }
 
     /** Deletes at the commit what {@link #scan} would return, and returns how many keys that is. */
@@ -338,13 +346,47 @@ public final class Transaction {
                 new long[0], none, new long[0], options.forReads()), Reply::orThrow);
     }
 
-    /** Reads the keys of an attempt that only read, and lost, as of one instant. */
-    private void readAgain(List<Bytes> keys) {
+    /** Reads the keys and repeats the scans of an attempt that only read, and lost, as of one instant. */
+    private void readAgain(Transaction lost) {
+        List<Bytes> keys = List.copyOf(lost.reads.keySet());
         try {
-            fetch(keys, true);
+            if (lost.scans.isEmpty()) {
+                fetch(keys, true);
+            } else {
+                fetchSnapshot(keys, lost.scans);
+            }
         } catch (DomicileException.TooLarge e) {
             // The function reads them itself.
         }
+    }
+
+    private void fetchSnapshot(List<Bytes> keys, Map<KeyRange, byte[]> lostScans) {
+        ByteArrayOutputStream conditions = new ByteArrayOutputStream();
+        lostScans.values().forEach(conditions::writeBytes);
+        Reply reply = read(client -> Native.txnSnapshot(client, Arguments.arrays(keys), conditions.toByteArray(),
+                options.forReads()), Reply::orThrow);
+        Iterator<Optional<Entry>> values = reply.toEntries().iterator();
+        keys.forEach(key -> recordRead(key, values.next()));
+        instants = 1;
+        int at = keys.size();
+        for (KeyRange range : lostScans.keySet()) {
+            List<Entry> entries = new ArrayList<>();
+            while (reply.rows()[at].key() != null) { // A row without a key has the scan's condition.
+                entries.add(new Entry(reply, reply.rows()[at++]));
+            }
+            snapshot.put(range, new Scanned(List.copyOf(entries), reply.rows()[at++].value()));
+        }
+    }
+
+    private Scanned fetchRange(KeyRange range, Writes.Flat own) {
+        awaitTurn(List.of(range.prefix));
+        Reply reply = read(client -> Native.txnScan(client, own.writtenKeys(), own.values(), own.expiriesMs(),
+                own.counters(), own.additions(), range.prefix.array(), range.start.array(), range.end.array(),
+                range.limit, range.flags, options.forReads()), Reply::orThrow);
+        if (reply.condition() != null) {
+            instants += reply.has(Reply.SNAPSHOT) ? 1 : 2;
+        }
+        return new Scanned(reply.mapRows(row -> new Entry(reply, row)), reply.condition());
     }
 
     private void fetch(List<Bytes> keys, boolean atOneInstant) {

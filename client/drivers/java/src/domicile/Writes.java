@@ -25,7 +25,11 @@ final class Writes {
     private record Addition(Bytes key, long amount, long min, long max) { }
 
     /** The arguments of the same names of {@link Native#commit}. */
-    record Flat(byte[][] writtenKeys, byte[][] values, long[] expiriesMs, byte[][] counters, long[] additions) { }
+    record Flat(byte[][] writtenKeys, byte[][] values, long[] expiriesMs, byte[][] counters, long[] additions) {
+        boolean isEmpty() {
+            return writtenKeys.length == 0 && counters.length == 0;
+        }
+    }
 
     void put(Bytes key, byte[] value, long expiresAtMs) {
         values.put(Objects.requireNonNull(key, "key"), new Write(value, expiresAtMs));
