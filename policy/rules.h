@@ -20,7 +20,7 @@ enum { WITNESSED_COPIES = 2 }; /* with a witness: exactly so many, in as many re
 enum { ISOLATED_STALE_MS_MAX = 24 * 3600 * 1000 };
 #define TTL_MS_MAX ((uint64_t)36500 * 86400 * 1000)
 enum { ERASE_WITHIN_S_MIN = 10, ERASE_WITHIN_S_DEFAULT = 24 * 3600, ERASE_WITHIN_S_MAX = 366 * 24 * 3600 };
-#define RETAIN_S_MAX ((uint32_t)36525 * 86400) /* 100 years. */
+#define RETAIN_S_MAX ((uint32_t)36525 * 86400)		      /* 100 years. */
 enum { SHARDS_PER_POLICY = 8, SHARDS_PER_POLICY_MAX = 4096 }; /* Default of `shards`; limit, also for splits. */
 
 enum { ACCESS_LOG_KEEP_S_MIN = 10, ACCESS_LOG_KEEP_S_DEFAULT = 90 * 86400, ACCESS_LOG_KEEP_S_MAX = 3660 * 86400 };
@@ -72,9 +72,9 @@ struct policy {
 	uint32_t erase_within_s;    /* bytes that are no copy any more are gone from disk; ERASE_WITHIN_S_MIN..MAX */
 	uint64_t ttl_ms; /* how long a value lives unless its writer says otherwise; 0: for ever; up to TTL_MS_MAX */
 	uint16_t shards; /* Initial shard count, up to SHARDS_PER_POLICY_MAX; 0 if not set. Use policy_shards(). */
-	uint32_t access_log_keep_s;	     /* How long access records are kept; 0 if the policy has no access log. */
-	uint32_t access_log_mib;	     /* The size limit of that log on each node; 0 if there is none. */
-	uint32_t retain_s; /* Each key is preserved for this long after it was written; 0 if not. Level 5. */
+	uint32_t access_log_keep_s; /* How long access records are kept; 0 if the policy has no access log. */
+	uint32_t access_log_mib;    /* The size limit of that log on each node; 0 if there is none. */
+	uint32_t retain_s;	    /* Each key is preserved for this long after it was written; 0 if not. Level 5. */
 	struct forgotten_versions forgotten; /* Level 4. Stored in the map, not with the rules, and not signed. */
 };
 

@@ -18,6 +18,7 @@ enum {
 	STEADY_TIMEOUT_MS = 8000,
 	DIES_ONE_IN = 40, /* Commits and consistent reads, while faults run. */
 	DEAF_ONE_IN = 40,
+	LOCK_MS_MAX = 500,
 	PARTS_SIZE_MAX = WORKLOAD_KEYS_MAX * 3 * (TXN_PART_HEAD_MAX + WORKLOAD_KEY_SIZE + WORKLOAD_VALUE_SIZE),
 };
 
@@ -38,6 +39,7 @@ struct txn_clients {
 	struct call calls[TXN_CLIENTS][CALLS];
 	uint64_t end_ns, think_ns;
 	bool deaths, deafness; /* Each blocks keys for seconds, so half of the runs go without. */
+	bool locks_ranges;     /* Clients lock the ranges that they scan, as dom_txn_snapshot() does. */
 };
 
 static struct txn_run *run; /* The world's callbacks have no argument for it. NULL after the run. */
@@ -201,7 +203,7 @@ static void drive(struct call *call)
 		action = coordinator_next(call->coordinator, run->world->now_ns);
 		if (action.kind == COORDINATOR_START)
 			start_piece(call, &action);
-		else if (action.kind == COORDINATOR_OUTCOME)
+		else if (action.kind == COORDINATOR_OUTCOME && call->open)
 			end_call(call, outcome->status,
 				(struct workload_result){ .version = outcome->version, .conflict_key = outcome->key },
 				outcome->text);
@@ -286,6 +288,36 @@ static uint32_t pack_parts(const struct workload_key *key, bool reads, struct pa
 	return count;
 }
 
+static void init_coordinator(struct call *call, const struct coordinator_spec *spec)
+{
+	void *memory = malloc(coordinator_size(spec->part_count));
+
+	if (memory == NULL)
+		abort();
+	call->coordinator = coordinator_init(memory, spec, &call->client->shared, run->world->now_ns,
+		world_wall_us(run->world) + (uint64_t)call->client->clock_error_us);
+	call->timer_ns = UINT64_MAX;
+}
+
+/* Holds the lock until the call's deadline. The history does not have the call, since no result may depend on it. */
+static void lock_range(struct call *call, const struct workload_key *table)
+{
+	uint8_t encoded[TXN_RANGE_VALUE_MAX];
+	const struct txn_part range = txn_range_part(&(struct txn_range){ .prefix = bytes_text(table->name) }, encoded);
+	struct packer packer;
+
+	pack_init(&packer, call->parts, sizeof(call->parts));
+	txn_part_pack(&range, &packer);
+	call->busy = true;
+	init_coordinator(call, &(struct coordinator_spec){ .request = { .operation = OPERATION_GET_MANY,
+								   .value = pack_result(&packer),
+								   .only_locks = true,
+								   .deadline_ns = call->deadline_ns },
+				       .part_count = 1,
+				       .keep = keep_row });
+	drive(call);
+}
+
 static void start_coordinated(struct call *call)
 {
 	struct world *world = run->world;
@@ -302,12 +334,8 @@ static void start_coordinated(struct call *call)
 			      txn_write_count(pack_result(&packer)) == 0, /* As in dom_txn_check(). */
 		.home = reads ? NULL : txn_home_names[run->first_home],
 		.deadline_ns = call->deadline_ns };
-	void *memory = malloc(coordinator_size(spec.part_count));
-	if (memory == NULL)
-		abort();
-	call->coordinator = coordinator_init(memory, &spec, &call->client->shared, world->now_ns,
-		world_wall_us(world) + (uint64_t)call->client->clock_error_us);
-	call->timer_ns = UINT64_MAX;
+	spec.under_lock = spec.request.only_locks && run->clients->locks_ranges;
+	init_coordinator(call, &spec);
 	if (call->client->faulty && run->clients->deaths && draw(DIES_ONE_IN) == 0)
 		call->client->sends_left = 1 + (unsigned)draw(2 * (uint64_t)call->work.key_count);
 	if (call->client->faulty && run->clients->deafness && !reads &&
@@ -471,6 +499,15 @@ void txn_client_move_subject(struct txn_run *owner, const char *subject, const c
 				    .home = home });
 }
 
+static void lock_scanned_range(const struct call *scan)
+{
+	if (!run->clients->locks_ranges || scan->work.operation != WORKLOAD_SCAN || !scan->work.keys[0].is_table)
+		return;
+	struct call *call = new_call(scan->client->region, run->world->now_ns + MS(1 + draw(LOCK_MS_MAX)), false);
+	if (call != NULL)
+		lock_range(call, &scan->work.keys[0]);
+}
+
 static void on_work(struct world *world, void *arg, uint64_t number, struct buffer *bytes)
 {
 	struct client_process *client = arg;
@@ -486,6 +523,8 @@ static void on_work(struct world *world, void *arg, uint64_t number, struct buff
 	if (call != NULL && open_calls(client->region) < OPEN_CALLS_MAX) {
 		workload_begin(run->workload, WORKLOAD_ANY, client->region, world->now_ns, &call->work);
 		start_call(call);
+		if (call->open)
+			lock_scanned_range(call);
 	}
 	world_at(world, world->now_ns + draw(draw(2) == 0 ? run->clients->think_ns : run->clients->think_ns / 20),
 		on_work, client, number, NULL);
@@ -563,6 +602,7 @@ void txn_clients_new(struct txn_run *owner)
 	run->clients->think_ns = MS(run->world->knobs.wide ? 300 : 200);
 	run->clients->deaths = draw(2) == 0;
 	run->clients->deafness = draw(2) == 0;
+	run->clients->locks_ranges = run->world->seed % 4 == 0; /* Not drawn, which would change every other seed. */
 	const bool stalls = draw(2) == 0;
 	for (unsigned i = 0; i < TXN_CLIENTS; i++) {
 		client_process_init(&run->clients->processes[i], run->world, i);

@@ -31,7 +31,7 @@ static void check_lock(const struct driver *driver, const struct txn_lock *lock)
 		const struct txn_piece *reader = LIST_ENTRY(link, struct txn_piece, of_ranges);
 
 		if (lock->exclusive && reader->record != lock->piece->record) /* T14 */
-			assert(!txn_piece_has_in_range(reader, lock->key));
+			assert(is_reader(reader) || !txn_piece_has_in_range(reader, lock->key));
 	}
 }
 
