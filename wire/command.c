@@ -13,6 +13,7 @@
 #include "wire/command_feed.h"
 #include "wire/command_keys.h"
 #include "wire/command_records.h"
+#include "wire/command_retain.h"
 #include "wire/command_sweep.h"
 #include "wire/copy_check_step.h"
 #include "wire/txn.h"
@@ -111,7 +112,8 @@ static bool txn_is_valid(const struct command *command)
 		return step_is_valid(command);
 	if (guard_is_job_step(&command->guard))
 		return txn_check_copy(command->value) == STATUS_OK;
-	return txn_check_large(command->value) == STATUS_OK;
+	/* From level 5, a restore's puts may keep their versions. */
+	return txn_check_large(command->value) == STATUS_OK || txn_check_copy(command->value) == STATUS_OK;
 }
 
 static bool fence_is_valid(const struct command *command)
@@ -190,6 +192,13 @@ static bool copy_check_is_valid(const struct command *command)
 	struct copy_check_step step;
 
 	return copy_check_step_parse(command->value, &step);
+}
+
+static bool retain_is_valid(const struct command *command)
+{
+	struct retain_step step;
+
+	return retain_step_decode(command->value, &step);
 }
 
 static bool records_step_is_valid(const struct command *command)

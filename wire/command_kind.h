@@ -152,7 +152,10 @@ struct command_info {
 		.body = BODY_VALUE, .value_max = RECORDS_STEP_SIZE_MAX, .is_valid = records_step_is_valid) \
 	/* Level 5. A step in comparing the shard's copies (wire/copy_check_step.h). */ \
 	X(COMMAND_COPY_CHECK, 19, .scope = COMMAND_ON_NO_KEY, \
-		.body = BODY_VALUE, .value_max = COPY_CHECK_STEP_SIZE_MAX, .is_valid = copy_check_is_valid)
+		.body = BODY_VALUE, .value_max = COPY_CHECK_STEP_SIZE_MAX, .is_valid = copy_check_is_valid) \
+	/* Level 5. The policy's `retain`, and the time (wire/command_retain.h). */ \
+	X(COMMAND_RETAIN, 20, .scope = COMMAND_ON_NO_KEY, \
+		.body = BODY_VALUE, .value_max = RETAIN_STEP_SIZE, .is_valid = retain_is_valid)
 /* clang-format on */
 
 enum command_kind {

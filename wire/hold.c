@@ -5,7 +5,7 @@
 #include "base/text.h"
 #include "wire/message.h"
 
-enum { FORMAT = 1, FOUND_BIT = 0x80 };
+enum { FORMAT = 1, FOUND_BIT = 0x80, RETAINED_BIT = 0x40 };
 
 static void hold_codec(struct codec codec, struct hold *hold)
 {
@@ -22,17 +22,27 @@ static uint8_t level_of(const struct hold_row *row)
 	for (uint32_t i = 0; i < row->hold_count; i++)
 		if (row->holds[i].preserves)
 			return HOLD_PRESERVES;
+	if (hold_row_is_sealed(row))
+		return HOLD_SEALED;
 	return row->hold_count > 0 ? HOLD_DEFERS_ERASURE : HOLD_NONE;
 }
 
 static void progress_codec(struct codec codec, struct deferred_erasure *erasure)
 {
-	uint8_t progress = erasure->stage | (erasure->found ? FOUND_BIT : 0);
+	uint8_t progress =
+		erasure->stage | (erasure->found ? FOUND_BIT : 0) | (erasure->newest_us != 0 ? RETAINED_BIT : 0);
 
 	codec_u8(codec, &progress);
-	CODEC_SET(codec, erasure->stage, progress & (uint8_t)~FOUND_BIT);
+	CODEC_SET(codec, erasure->stage, progress & (uint8_t) ~(FOUND_BIT | RETAINED_BIT));
 	CODEC_SET(codec, erasure->found, (progress & FOUND_BIT) != 0);
 	CODEC_CHECK(codec, erasure->stage <= DEFERRED_CLEARED);
+	if ((progress & RETAINED_BIT) == 0)
+		return;
+	codec_u64(codec, &erasure->oldest_us);
+	codec_u64(codec, &erasure->newest_us);
+	codec_u64(codec, &erasure->until_us);
+	CODEC_CHECK(codec, erasure->newest_us != 0 && erasure->oldest_us <= erasure->newest_us &&
+				   erasure->newest_us <= erasure->until_us && erasure->until_us <= LIFE_US_MAX);
 }
 
 static void row_codec(struct codec codec, struct hold_row *row)
@@ -76,7 +86,7 @@ enum hold_level hold_row_level(struct bytes value)
 {
 	const uint8_t *head = value.data;
 
-	return value.size >= 2 && head[0] == FORMAT && head[1] < HOLD_PRESERVES ? head[1] : HOLD_PRESERVES;
+	return value.size >= 2 && head[0] == FORMAT && head[1] <= HOLD_SEALED ? head[1] : HOLD_PRESERVES;
 }
 
 static void edit_codec(struct codec codec, struct hold_edit *edit)

@@ -1,5 +1,6 @@
-/* The value of a subject's hold row, and the request that changes it. policy/map/subject.h names the row. Level 5.
- * Pure. Decoded texts borrow from the encoded value. See docs/internals/holds.md. */
+/* The value of a hold row, and the request that changes it. policy/map/subject.h names the row. A key without a subject
+ * has one only for its deferred erasure. Level 5. Pure. Decoded texts borrow from the encoded value. See
+ * docs/internals/holds.md. */
 #ifndef DOMICILE_WIRE_HOLD_H
 #define DOMICILE_WIRE_HOLD_H
 
@@ -16,7 +17,7 @@ enum {
 	HOLD_SIZE_MAX = 2 * 8 + 1 + 2 * 4 + HOLD_REASON_MAX + HOLD_AUTHOR_MAX,
 	DEFERRED_MAX = 64,
 	DEFERRED_NAMES_MAX = 32 << 10, /* Bytes of all deferred erasures' names. */
-	HOLD_ROW_SIZE_MAX = 4 + HOLDS_MAX * HOLD_SIZE_MAX + DEFERRED_MAX * (2 + 8 + 4) + DEFERRED_NAMES_MAX,
+	HOLD_ROW_SIZE_MAX = 4 + HOLDS_MAX * HOLD_SIZE_MAX + DEFERRED_MAX * (2 + 4 * 8 + 4) + DEFERRED_NAMES_MAX,
 	HOLD_EDIT_SIZE_MAX = 2 + HOLD_SIZE_MAX,
 };
 
@@ -32,7 +33,7 @@ enum deferred_kind { DEFERRED_SUBJECT = 1, DEFERRED_KEY, DEFERRED_PREFIX };
 /* How far the erasure of a key or prefix has come since the last hold ended (LH4). */
 enum deferred_stage {
 	DEFERRED_DUE,	   /* Its keys must be deleted. */
-	DEFERRED_DELETED,  /* It needs its erasure record. */
+	DEFERRED_DELETED,  /* It needs its erasure record. A subject has no key left, and is sealed (RT3). */
 	DEFERRED_RECORDED, /* A restore may have written keys before that record, so they must be deleted again. */
 	DEFERRED_REFOUND,  /* That second deletion has found keys, and is not complete. */
 	DEFERRED_CLEARED,  /* It needs another record, for the backups that have those keys. */
@@ -44,6 +45,10 @@ struct deferred_erasure {
 	uint64_t requested_us; /* Unix time of the first request. */
 	struct bytes name;
 	bool found; /* It has deleted a key. */
+	/* Unix times, which are all 0 until the erasure has met a retained key. */
+	uint64_t oldest_us; /* It rests until a key with this write date is free. */
+	uint64_t newest_us; /* It does not end before one with this write date is. */
+	uint64_t until_us;  /* When that will be, by the rule at the time. Only for display. */
 };
 
 /* A row without holds remains until its erasures have run. */
@@ -53,13 +58,20 @@ struct hold_row {
 	struct deferred_erasure erasures[DEFERRED_MAX];
 };
 
-/* What a row forbids. Each level includes the one before. */
-enum hold_level { HOLD_NONE, HOLD_DEFERS_ERASURE, HOLD_PRESERVES };
+/* What a row forbids. HOLD_PRESERVES includes the level before it. A sealed subject has no hold, and takes no new key.
+ */
+enum hold_level { HOLD_NONE, HOLD_DEFERS_ERASURE, HOLD_PRESERVES, HOLD_SEALED };
 
 struct bytes hold_row_encode(const struct hold_row *row, uint8_t out[HOLD_ROW_SIZE_MAX]);
 bool hold_row_decode(struct bytes value, struct hold_row *row) MUST;
 /* Reads only the value's first bytes. A value of an unknown format preserves. */
 enum hold_level hold_row_level(struct bytes value);
+
+static inline bool hold_row_is_sealed(const struct hold_row *row)
+{
+	return row->hold_count == 0 && row->erasure_count > 0 && row->erasures[0].kind == DEFERRED_SUBJECT &&
+	       row->erasures[0].stage == DEFERRED_DELETED;
+}
 
 static inline bool key_is_hold_row(struct bytes key)
 {

@@ -32,6 +32,7 @@ enum erase_phase {
 	ERASE_DELETING,
 	ERASE_UPLOADS,
 	ERASE_DEFERRING,
+	ERASE_DEFERRING_KEYS,
 	ERASE_LOCATING,
 	ERASE_AWAITING_MOVE,
 	ERASE_PURGING
@@ -42,8 +43,9 @@ struct erase {
 	unsigned flags;
 	enum erase_phase phase;
 	uint64_t deleted;
-	uint64_t home;	 /* Of the keys' subject; 0 if there is none. */
-	unsigned purges; /* That have been started. */
+	uint64_t retained; /* Keys under a prefix whose erasure was deferred. */
+	uint64_t home;	   /* Of the keys' subject; 0 if there is none. */
+	unsigned purges;   /* That have been started. */
 };
 
 static dom_bytes public_key(const struct dom_call *call)
@@ -285,7 +287,7 @@ static bool is_not_restored(const dom_call *child)
 	return child->status == DOM_QUORUM_UNAVAILABLE && awaited_home_is_cause(child->message);
 }
 
-/* A request has met a legal hold. */
+/* A request has met a legal hold or a retained key. */
 static void start_deferring(struct dom_call *call, struct erase *erase)
 {
 	const dom_options options = request_options(call, true);
@@ -316,12 +318,81 @@ static void deferred(struct dom_call *call, struct erase *erase)
 		composite_wake_at(call, client_now());
 }
 
+/* RT3: an erasure that has deferred a key must not purge, since restores would obey its record. */
+static void end_deleting(struct dom_call *call, struct erase *erase)
+{
+	char message[MESSAGE_SIZE];
+
+	if (erase->retained == 0) {
+		await_move(call, erase);
+		return;
+	}
+	snprintf(message, sizeof(message),
+		"the erasure is deferred: a policy retains %" PRIu64 " key%s, and the cluster erases each when its "
+		"retention has ended; %" PRIu64 " other key%s deleted",
+		erase->retained, erase->retained == 1 ? "" : "s", erase->deleted,
+		erase->deleted == 1 ? " was" : "s were");
+	call->refused_by_node = true;
+	call_end(call, STATUS_HELD, message);
+}
+
+static void end_page(struct dom_call *call, struct erase *erase)
+{
+	const dom_call *page = erase->composite.children[SLOT_MAIN];
+
+	if (page != NULL && dom_call_more(page))
+		start_scan(call, erase);
+	else
+		end_deleting(call, erase);
+}
+
+/* A prefix without a subject has no single shard that could note its erasure, so each retained key gets its own. This
+ * replaces the page's `count` deletes. The collector removes the chunks of the other keys. */
+static void start_deferring_keys(struct dom_call *call, struct erase *erase, uint32_t count)
+{
+	const dom_options options = request_options(call, true);
+
+	erase->phase = ERASE_DEFERRING_KEYS;
+	for (uint32_t slot = 0; slot < count; slot++) {
+		const dom_call *child = erase->composite.children[slot];
+		const bool held = child->status == DOM_HELD;
+		dom_call *deferral =
+			held ? client_defer_erasure(call->client, public_key(child), false, &options) : NULL;
+
+		composite_drop(call, slot);
+		if (held && !composite_adopt(call, slot, deferral))
+			return;
+	}
+}
+
+static void deferred_keys(struct dom_call *call, struct erase *erase)
+{
+	for (uint32_t slot = 0; slot < PAGE_KEYS; slot++) {
+		const dom_call *deferral = erase->composite.children[slot];
+
+		if (deferral == NULL)
+			continue;
+		if (deferral->status == DOM_OK) {
+			fail(call, erase, DOM_BUSY, "the policy's `retain` has just been removed; repeat the erasure");
+			return;
+		}
+		if (deferral->status != DOM_HELD) {
+			call->refused_by_node = deferral->refused_by_node;
+			fail(call, erase, deferral->status, deferral->message);
+			return;
+		}
+		erase->retained++;
+		composite_drop(call, slot);
+	}
+	end_page(call, erase);
+}
+
 static void scanned(struct dom_call *call, struct erase *erase)
 {
 	const dom_call *page = erase->composite.children[SLOT_MAIN];
 
 	if (is_not_restored(page)) {
-		await_move(call, erase);
+		end_deleting(call, erase);
 		return;
 	}
 	if (page->status == DOM_HELD) {
@@ -335,7 +406,7 @@ static void scanned(struct dom_call *call, struct erase *erase)
 	if (spans_shards(call, erase) && !may_delete_prefix(call, erase))
 		return;
 	if (dom_call_rows(page) == 0) {
-		await_move(call, erase);
+		end_deleting(call, erase);
 		return;
 	}
 	uint32_t count = 0;
@@ -374,6 +445,7 @@ static void deleted(struct dom_call *call, struct erase *erase)
 {
 	dom_call **children = erase->composite.children;
 	uint32_t count = 0;
+	bool held = false;
 
 	for (; count < PAGE_KEYS && children[count] != NULL; count++) {
 		erase->deleted += erase->phase == ERASE_DELETING && children[count]->status == DOM_OK;
@@ -381,24 +453,26 @@ static void deleted(struct dom_call *call, struct erase *erase)
 			call->effect = EFFECT_POSSIBLE;
 	}
 	for (uint32_t i = 0; i < count; i++) {
-		if (children[i]->status == DOM_HELD) {
+		held = held || children[i]->status == DOM_HELD;
+		if (held && !spans_shards(call, erase)) {
 			start_deferring(call, erase);
 			return;
 		}
 		if (children[i]->status != DOM_OK && children[i]->status != DOM_NOT_FOUND &&
-			!is_not_restored(children[i])) {
+			children[i]->status != DOM_HELD && !is_not_restored(children[i])) {
 			call->refused_by_node = children[i]->refused_by_node;
 			fail(call, erase, children[i]->status, children[i]->message);
 			return;
 		}
-		composite_drop(call, i);
 	}
-	if (erase->phase == ERASE_DELETING && start_erasing_uploads(call, erase))
+	if (held) {
+		start_deferring_keys(call, erase, count);
 		return;
-	if (children[SLOT_MAIN] != NULL && dom_call_more(children[SLOT_MAIN]))
-		start_scan(call, erase);
-	else
-		await_move(call, erase);
+	}
+	for (uint32_t i = 0; i < count; i++)
+		composite_drop(call, i);
+	if (erase->phase != ERASE_DELETING || erase->retained > 0 || !start_erasing_uploads(call, erase))
+		end_page(call, erase);
 }
 
 static void purged(struct dom_call *call, const struct erase *erase)
@@ -481,6 +555,8 @@ static void step(struct dom_call *call)
 		purged(call, erase);
 	else if (erase->phase == ERASE_DEFERRING)
 		deferred(call, erase);
+	else if (erase->phase == ERASE_DEFERRING_KEYS)
+		deferred_keys(call, erase);
 	else if (erase->phase == ERASE_LOCATING || erase->phase == ERASE_AWAITING_MOVE)
 		move_ended(call, erase);
 	else if (spans_subjects(call, erase))

@@ -43,6 +43,7 @@ static void write_erasure(struct json_writer *json, const struct deferred_erasur
 	json_write_string(json, "kind", kinds[erasure->kind]);
 	write_escaped(json, "name", erasure->name);
 	write_time(json, "requested", erasure->requested_us);
+	write_time(json, "retained_until", erasure->until_us);
 	json_end(json);
 }
 
@@ -117,6 +118,12 @@ static struct dom_call *new_request(const struct dom_call *call, const struct ma
 	return call_submit(request);
 }
 
+/* A retained key needs no subject for that. */
+static bool defers(const struct dom_call *call)
+{
+	return call->operation == OPERATION_HOLD && *(const uint8_t *)call->value.data == HOLD_DEFER;
+}
+
 static void step(struct dom_call *call)
 {
 	const struct dom_call *request = call->composite->children[1];
@@ -132,7 +139,8 @@ static void step(struct dom_call *call)
 		end_with_list(call, request);
 	else if (request != NULL)
 		composite_end_like(call, request, NULL);
-	else if (subject_of_key(router_map(call->client->router), call->key, &subject) != SUBJECT_KEY_USER)
+	else if (subject_of_key(router_map(call->client->router), call->key, &subject) != SUBJECT_KEY_USER &&
+		 !defers(call))
 		call_end(call, STATUS_INVALID, "the name is not that of a subject; only subjects have holds");
 	else
 		(void)!composite_adopt(call, 1, new_request(call, subject.binding));

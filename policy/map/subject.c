@@ -161,7 +161,7 @@ enum subject_row subject_row_of(const struct map_binding *binding, struct bytes 
 
 uint16_t subject_shape_of(const struct map_binding *binding)
 {
-	return (uint16_t)(binding->subject * SHAPE_KIND + binding->prefix_size);
+	return binding->subject == SUBJECT_NONE ? 0 : (uint16_t)(binding->subject * SHAPE_KIND + binding->prefix_size);
 }
 
 uint16_t subject_shape_of_hold_key(struct bytes key)
@@ -179,6 +179,8 @@ struct bytes subject_hold_key(uint16_t shape, struct bytes key, uint8_t out[LARG
 	uint8_t name[LARGE_OWNER_MAX];
 
 	key = key_owner(key);
+	if (shape == 0) /* A key without a subject owns its row. */
+		return large_key_encode(&(struct large_key){ .owner = key, .row = LARGE_ROW_HOLD }, out);
 	if (key.size <= binding.prefix_size || key.size > LARGE_OWNER_MAX ||
 		identifier(&binding, after_prefix(&binding, key)).size == 0)
 		return bytes_of(NULL, 0);

@@ -63,7 +63,7 @@ enum subject_row subject_row_of(const struct map_binding *binding, struct bytes 
 enum { SUBJECT_SHAPES_MAX = SUBJECT_BY_KEY * (BINDING_PREFIX_MAX + 1) };
 uint16_t subject_shape_of(const struct map_binding *binding);
 uint16_t subject_shape_of_hold_key(struct bytes key); /* 0 if it is not the key of a hold row. */
-/* The key of the hold row for the subject of `key`. Empty if the key names no subject under this shape. */
+/* The hold row of the subject of `key`, or with shape 0 of the key. Empty if it names no subject under this shape. */
 struct bytes subject_hold_key(uint16_t shape, struct bytes key, uint8_t out[LARGE_KEY_SIZE]);
 
 /* Whether the policy is in the binding's `among`. */

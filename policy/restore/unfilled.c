@@ -7,6 +7,7 @@
 #include "policy/backup/need.h"
 #include "policy/map/awaited.h"
 #include "policy/map/inventory.h"
+#include "policy/map/reach.h"
 #include "policy/map/restore_table.h"
 #include "policy/map/subject.h"
 #include "policy/subject/alias.h"
@@ -69,6 +70,12 @@ bool policy_may_hide_holds(const struct cluster_map *map, const struct policy *p
 	return map->restores->has_holds && policy != NULL && policy_is_unfilled(map, policy->name);
 }
 
+bool policy_may_hide_retained_keys(const struct cluster_map *map, const struct policy *policy)
+{
+	return policy != NULL && policy->retain_s != 0 &&
+	       (policy_is_unfilled(map, policy->name) || policy_is_unplaced(map, policy->id));
+}
+
 const struct policy *home_hiding_holds(const struct cluster_map *map, const struct map_binding *binding, uint64_t home)
 {
 	for (unsigned i = 0; binding != NULL && binding->subject != SUBJECT_NONE && i < binding->among_count; i++) {
@@ -88,7 +95,8 @@ const char *unfilled_explain_holds(const struct cluster_map *map, const struct p
 	text_init(&text, out, size);
 	text_add(&text, "policy ");
 	text_add(&text, home->name);
-	text_add(&text, " is not restored yet, and its backups may have a legal hold; ");
+	text_add(&text, " is not restored yet, and its backups may have ");
+	text_add(&text, home->retain_s != 0 ? "keys that it retains; " : "a legal hold; ");
 	text_add(&text, unfilled_fix(map));
 	return out;
 }

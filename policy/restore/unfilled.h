@@ -28,8 +28,10 @@ bool map_has_lost_policy(const struct cluster_map *map);
 
 /* Whether the policy is unfilled, and its backups may have legal holds that the cluster does not know. */
 bool policy_may_hide_holds(const struct cluster_map *map, const struct policy *policy);
-/* Such a home of the binding, if a subject of it may live there; otherwise NULL. `home` is the ID of the policy in
- * which the subject was found, or 0. The binding may be NULL, or have no subjects. */
+/* Whether the policy has `retain`, and its keys may be only in backups. It may be NULL. */
+bool policy_may_hide_retained_keys(const struct cluster_map *map, const struct policy *policy);
+/* A home of the binding that may hide holds, if a subject of it may live there; otherwise NULL. `home` is the ID of the
+ * policy in which the subject was found, or 0. The binding may be NULL, or have no subjects. */
 const struct policy *home_hiding_holds(const struct cluster_map *map, const struct map_binding *binding, uint64_t home);
 /* Writes why the erasure is refused into `out`, and returns that. */
 const char *unfilled_explain_holds(const struct cluster_map *map, const struct policy *home, char *out, size_t size);

@@ -62,25 +62,44 @@ static bool includes(const struct deferred_erasure *erasure, enum deferred_kind 
 	return kind == DEFERRED_KEY && bytes_equal(name, erasure->name);
 }
 
-struct hold_verdict hold_defer(struct hold_row *row, enum deferred_kind kind, struct bytes name, uint64_t now_us)
+static const char *why_deferred(const struct hold_row *row, enum deferred_kind kind)
 {
-	struct hold_verdict verdict = refusal(STATUS_HELD, "the subject is under a legal hold; the erasure is "
-							   "deferred, and will run when the last hold has ended");
+	if (row->hold_count > 0)
+		return "the subject is under a legal hold; the erasure is deferred, and will run when the last hold "
+		       "has ended";
+	if (kind == DEFERRED_KEY)
+		return "the policy retains the key; the erasure is deferred, and will run when its retention has ended";
+	return "the policy has `retain`, so the erasure is deferred; the cluster now deletes the keys that are not "
+	       "retained, and each other key when its retention has ended";
+}
+
+struct hold_verdict hold_defer(
+	struct hold_row *row, enum deferred_kind kind, struct bytes name, bool retains, uint64_t now_us)
+{
+	struct hold_verdict verdict = refusal(STATUS_HELD, why_deferred(row, kind));
 	size_t name_bytes = name.size;
 
-	if (row->hold_count == 0)
+	if (row->hold_count == 0 && !retains)
 		return (struct hold_verdict){ .answer = STATUS_OK };
 	for (uint32_t i = 0; i < row->erasure_count; i++) {
-		if (includes(&row->erasures[i], kind, name))
-			return verdict;
-		name_bytes += row->erasures[i].name.size;
+		struct deferred_erasure *erasure = &row->erasures[i];
+
+		name_bytes += erasure->name.size;
+		if (!includes(erasure, kind, name))
+			continue;
+		/* One that is past its deletion would spare a key that was written since. */
+		verdict.changed = erasure->kind != DEFERRED_SUBJECT && erasure->stage != DEFERRED_DUE;
+		if (verdict.changed)
+			erasure->stage = DEFERRED_DUE;
+		return verdict;
 	}
 	if (kind == DEFERRED_SUBJECT)
 		row->erasure_count = 0;
 	else if (row->erasure_count == DEFERRED_MAX || name_bytes > DEFERRED_NAMES_MAX)
-		return refusal(STATUS_TOO_LARGE, "the subject is under a legal hold, and cannot defer more than 64 "
-						 "erasures with 32 KiB of names; "
-						 "erase the whole subject, or repeat this erasure after the release");
+		return refusal(STATUS_TOO_LARGE,
+			"a legal hold or `retain` defers the erasure, but a subject cannot have more than 64 "
+			"deferred erasures with 32 KiB of names; "
+			"erase the whole subject, or repeat this erasure later");
 	row->erasures[row->erasure_count++] =
 		(struct deferred_erasure){ .kind = (uint8_t)kind, .requested_us = now_us, .name = name };
 	verdict.changed = true;
@@ -111,6 +130,15 @@ void hold_drop_erasure(struct hold_row *row, uint32_t at)
 {
 	assert(at < row->erasure_count);
 	memmove(&row->erasures[at], &row->erasures[at + 1], (--row->erasure_count - at) * sizeof(*row->erasures));
+}
+
+void hold_move_erasure_first(struct hold_row *row, uint32_t at)
+{
+	assert(at < row->erasure_count);
+	const struct deferred_erasure erasure = row->erasures[at];
+
+	memmove(&row->erasures[1], &row->erasures[0], at * sizeof(*row->erasures));
+	row->erasures[0] = erasure;
 }
 
 bool hold_needs_record(const struct deferred_erasure *erasure)

@@ -186,6 +186,13 @@ static void on_decided(void *arg, const struct command *command, const struct dr
 	services_decided(arg, command, outcome);
 }
 
+static bool on_proposing(void *arg, struct driver *driver)
+{
+	struct hosted *hosted = node_hosted(arg, driver_group_id(driver));
+
+	return hosted == NULL || services_proposing(arg, hosted);
+}
+
 /* Behind a fence, the key's absence could reach the destination without the feed row that reports it. */
 static bool is_handed_over(const struct cluster_map *map, const struct map_shard *shard, struct bytes key)
 {
@@ -319,6 +326,7 @@ const struct driver_owner hosted_callbacks = {
 	.map_changed = on_map_changed,
 	.fenced = on_fenced,
 	.decided = on_decided,
+	.proposing = on_proposing,
 	.is_incoming = on_is_incoming,
 	.may_be_held = on_may_be_held,
 	.map_epoch = on_map_epoch,

@@ -105,10 +105,11 @@ struct service {
 	bool (*delays_unlock)(struct node *node, struct driver *driver); /* It has its log, but must not start yet. */
 
 	/* The replicas' drivers (server/replica/group_driver.h). A callback that concerns one service is set by its
-	 * `attach`, with the node as `arg`. The core passes on the two that concern several. */
+	 * `attach`, with the node as `arg`. The core passes on the three that concern several. */
 	void (*attach)(struct driver_owner *owner); /* Once, before any service opens. */
 	void (*fenced)(struct node *node, struct hosted *hosted, const struct command *fence);
 	void (*decided)(struct node *node, const struct command *command, const struct driver_outcome *outcome);
+	bool (*proposing)(struct node *node, struct hosted *hosted);
 
 	/* These fill in the service's own fields. */
 	void (*configure)(const struct node *node, struct driver_options *options);

@@ -69,7 +69,8 @@
 	SERVICE(links, struct links)                                                                                   \
 	SERVICE(admission, struct admission)                                                                           \
 	SERVICE(finalization, struct finalization_reports)                                                             \
-	SERVICE(hold_keepers, void)
+	SERVICE(hold_keepers, void)                                                                                    \
+	SERVICE(retention_sync, void)
 
 /* STATE(service, type, member of struct hosted), for the services that keep state for each replica. */
 #define REPLICA_STATES(STATE)                                                                                          \
@@ -96,6 +97,7 @@
 	STATE(feeds, struct shard_feeds, feeds)                                                                        \
 	STATE(copy_checks, struct check_replica, copy_check)                                                           \
 	STATE(admission, struct shard_admission, admission)                                                            \
-	STATE(hold_keepers, struct hold_keeper, hold_keeper)
+	STATE(hold_keepers, struct hold_keeper, hold_keeper)                                                           \
+	STATE(retention_sync, struct retention_sync, retention_sync)
 
 #endif

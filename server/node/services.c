@@ -48,6 +48,7 @@ static void register_hooks(struct services *all, enum service_id id, const struc
 	set_member(&all->with_intercepts, id, service->intercepts != NULL);
 	set_member(&all->with_fenced, id, service->fenced != NULL);
 	set_member(&all->with_decided, id, service->decided != NULL);
+	set_member(&all->with_proposing, id, service->proposing != NULL);
 	for (unsigned i = 0; i < DIRECTIONS; i++)
 		set_member(&all->with_drops[i], id, service->drops[i] != NULL);
 	for (unsigned i = 0; i < NODE_EVENTS; i++)
@@ -401,6 +402,14 @@ void services_decided(struct node *node, const struct command *command, const st
 {
 	for (service_set left = node->services.with_decided; left != 0; left &= left - 1)
 		services[first_of(left)]->decided(node, command, outcome);
+}
+
+bool services_proposing(struct node *node, struct hosted *hosted)
+{
+	for (service_set left = node->services.with_proposing; left != 0; left &= left - 1)
+		if (!services[first_of(left)]->proposing(node, hosted))
+			return false;
+	return true;
 }
 
 bool services_delay_unlock(struct node *node, struct driver *driver)

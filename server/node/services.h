@@ -14,7 +14,7 @@ struct services {
 	uint64_t wake_ns[SERVICE_COUNT]; /* When `woken` is due; UINT64_MAX if it is not. Valid while open. */
 	/* Every event calls these hooks and few services have them, so it visits only the members of these sets. */
 	service_set with_run, with_deadline, with_replica_turned;
-	service_set with_requested, with_intercepts, with_fenced, with_decided, with_drops[DIRECTIONS];
+	service_set with_requested, with_intercepts, with_fenced, with_decided, with_proposing, with_drops[DIRECTIONS];
 	service_set on[NODE_EVENTS], on_replica[REPLICA_EVENTS], on_peer[PEER_EVENTS];
 	service_set with_timer; /* Includes each service whose wake_ns is not UINT64_MAX. */
 };
@@ -62,6 +62,7 @@ bool services_delay_unlock(struct node *node, struct driver *driver);
 
 void services_fenced(struct node *node, struct hosted *hosted, const struct command *fence);
 void services_decided(struct node *node, const struct command *command, const struct driver_outcome *outcome);
+bool services_proposing(struct node *node, struct hosted *hosted); /* False: the proposals are refused. */
 void services_configure(const struct node *node, struct driver_options *options);
 void services_health(struct node *node, struct message_health_reply *reply);
 

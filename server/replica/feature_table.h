@@ -31,7 +31,8 @@
 	FEATURE(sums, struct sums)                                                                                     \
 	FEATURE(records, struct shard_records)                                                                         \
 	FEATURE(copy_check, struct copy_check)                                                                         \
-	FEATURE(holds, struct holds)
+	FEATURE(holds, struct holds)                                                                                   \
+	FEATURE(retention, struct retention)
 
 /* HANDLER(kind, function) for the commands that the core does not apply itself. See change_fn in apply.h. */
 #define FEATURE_COMMANDS(HANDLER)                                                                                      \
@@ -49,7 +50,8 @@
 	HANDLER(COMMAND_FEED, feed_apply)                                                                              \
 	HANDLER(COMMAND_ADD, add_apply)                                                                                \
 	HANDLER(COMMAND_RECORDS, records_apply)                                                                        \
-	HANDLER(COMMAND_COPY_CHECK, copy_check_apply)
+	HANDLER(COMMAND_COPY_CHECK, copy_check_apply)                                                                  \
+	HANDLER(COMMAND_RETAIN, retain_apply)
 
 #define FEATURE_COMMAND_DECLARE(kind, function) change_fn function;
 FEATURE_COMMANDS(FEATURE_COMMAND_DECLARE)
@@ -61,9 +63,10 @@ enum status copy_check_apply_to_meta(struct driver *driver, struct bytes encoded
 enum status copy_check_load(struct driver *driver) MUST;
 void copy_check_store(const struct driver *driver, struct engine_batch *batch);
 
-/* Whether a legal hold keeps the key from expiring, at this entry or, if `change` is NULL, in the applied state. */
-enum status holds_preserve(
-	struct driver *driver, const struct change_record *change, struct bytes key, bool *preserved) MUST;
+/* Whether a legal hold or retention keeps the key, which has `version`, from expiring. That is at this entry or, if
+ * `change` is NULL, in the applied state. */
+enum status holds_preserve(struct driver *driver, const struct change_record *change, struct bytes key,
+	uint64_t version, bool *preserved) MUST;
 
 /* The tokens of features' own proposals. Their outcomes go to on_decided, and not to the owner. */
 #define TOKEN_EXPIRE	   UINT64_MAX

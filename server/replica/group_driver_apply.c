@@ -105,7 +105,7 @@ enum status apply_find_unexpired(
 	enum status status = apply_find(driver, change, key, state);
 	if (status != STATUS_OK || !expire_found(*state, change))
 		return status;
-	status = holds_preserve(driver, change, key, &preserved);
+	status = holds_preserve(driver, change, key, state->version, &preserved);
 	if (status == STATUS_OK && !preserved) {
 		apply_expire(driver, change, key, *state);
 		*state = (struct key_state){ 0 };
@@ -582,8 +582,9 @@ void driver_answer(struct driver *driver, uint64_t index, uint64_t term, const s
 	struct driver_outcome told = *outcome;
 	told.times = &times;
 	/* A fence says that this copy happened nowhere; another one may come when the fence is gone. */
-	if (waiter->doubtful && (told.status == STATUS_STALE_MAP || told.status == STATUS_NOT_HOME ||
-					told.status == STATUS_LOCKED || told.status == STATUS_HELD))
+	if (waiter->doubtful &&
+		(told.status == STATUS_STALE_MAP || told.status == STATUS_NOT_HOME || told.status == STATUS_LOCKED ||
+			told.status == STATUS_HELD || told.status == STATUS_BUSY))
 		told.status = STATUS_UNKNOWN_OUTCOME;
 	waiters_pop_first(&driver->waiters);
 	driver_tell(driver, token, &told);

@@ -5,6 +5,7 @@
 
 #include "base/array.h"
 #include "base/large_key.h"
+#include "base/time_units.h"
 #include "policy/map/subject_binding.h"
 #include "storage/backup/change_reader.h"
 #include "storage/backup/scratch.h"
@@ -225,6 +226,12 @@ enum status backup_replay_verify(
 
 /* --- loading the changes ------------------------------------------------------------------------------------ */
 
+/* The hold row of any other key is restored like a key. */
+static bool is_hold_of_subject(struct bytes key)
+{
+	return large_row_of(key) == LARGE_ROW_HOLD && subject_shape_of_hold_key(key) != 0;
+}
+
 /* Reveals no byte of a user's key. The keys of a subject stay adjacent, and the internal rows of a large value follow
  * their key in order. */
 static struct bytes index_of(const void *arg, struct bytes key, uint8_t out[BACKUP_SCRATCH_INDEX_MAX])
@@ -241,7 +248,7 @@ static struct bytes index_of(const void *arg, struct bytes key, uint8_t out[BACK
 	} else {
 		const struct hash128 owner = hash_keyed(key_owner(key), rules->hash_secret);
 
-		pack_u8(&packer, large_row_of(key) == LARGE_ROW_HOLD ? INDEX_OF_HOLD : INDEX_OF_KEY);
+		pack_u8(&packer, is_hold_of_subject(key) ? INDEX_OF_HOLD : INDEX_OF_KEY);
 		pack_u64(&packer, kind == SUBJECT_KEY_USER ? subject.hash.low : 0);
 		pack_u64(&packer, owner.low);
 		pack_u64(&packer, owner.high);
@@ -368,7 +375,7 @@ static enum status load_markers(struct backup_replay *replay, struct backup_erro
 	enum status status = STATUS_OK, kept = STATUS_OK;
 
 	while (kept == STATUS_OK && (status = read_base(replay, &record, error)) == STATUS_OK) {
-		if (large_row_of(record.key) == LARGE_ROW_HOLD ||
+		if (is_hold_of_subject(record.key) ||
 			(memchr(record.key.data, SUBJECT_RESERVED_BYTE, record.key.size) != NULL &&
 				subject_of_key(replay->options.rules, record.key, &subject) == SUBJECT_KEY_RESERVED &&
 				subject_row_of(subject.binding, record.key) == SUBJECT_ROW_MARKER))
@@ -433,6 +440,19 @@ static bool had_expired(const struct backup_replay_options *options, const struc
 	       (options->started_us == 0 || record->expires_us <= options->started_us);
 }
 
+static bool was_retained(const struct backup_replay *replay, const struct backup_record *record)
+{
+	if (record->expires_us == 0 || key_is_internal(record->key))
+		return false;
+	const struct policy *policy = map_policy_find(replay->options.rules, replay->policy);
+	const uint64_t retain_us = policy != NULL ? policy->retain_s * SECOND_US : 0;
+	const uint64_t end_us = backup_version_us(record->version) + retain_us;
+
+	/* The restored version may be ahead of the clock. */
+	return retain_us != 0 && (end_us > backup_version_us(replay->options.version) ||
+					 (replay->options.started_us != 0 && end_us > replay->options.started_us));
+}
+
 static bool is_stored(const struct backup_replay *replay, const struct backup_record *record)
 {
 	const struct backup_replay_options *options = &replay->options;
@@ -454,7 +474,7 @@ static enum status check_preserved(struct backup_replay *replay, struct backup_r
 	uint8_t key[LARGE_KEY_SIZE];
 	struct backup_record hold;
 
-	if (!replay->has_holds || row->expires_us == 0 || key_is_internal(row->key))
+	if (!replay->has_holds || row->preserved || row->expires_us == 0 || key_is_internal(row->key))
 		return STATUS_OK;
 	const enum status status = backup_scratch_get(
 		replay->scratch, subject_hold_key(subject_shape_of(row->subject.binding), row->key, key), &hold);
@@ -539,7 +559,7 @@ static enum status make_row(struct backup_replay *replay, const struct backup_re
 	enum status status;
 
 	if (binding == NULL || !is_stored(replay, record) ||
-		(large_row_of(record->key) == LARGE_ROW_HOLD) != (replay->phase == WALK_HOLDS))
+		is_hold_of_subject(record->key) != (replay->phase == WALK_HOLDS))
 		return STATUS_NOT_FOUND;
 	*row = (struct backup_row){ .kind = BACKUP_ROW_KEY,
 		.key = record->key,
@@ -547,9 +567,10 @@ static enum status make_row(struct backup_replay *replay, const struct backup_re
 		.large = record->large,
 		.version = record->version,
 		.expires_us = record->expires_us,
+		.preserved = was_retained(replay, record),
 		.home = replay->policy };
 	if (binding->subject == SUBJECT_NONE)
-		return binding->policy == replay->policy && !expired ? STATUS_OK : STATUS_NOT_FOUND;
+		return binding->policy == replay->policy && (!expired || row->preserved) ? STATUS_OK : STATUS_NOT_FOUND;
 	switch (subject_in_binding(rules, binding, record->key, &row->subject)) {
 	case SUBJECT_KEY_USER:
 		status = replay->phase == WALK_HOLDS ? check_selected(replay, row) : check_preserved(replay, row);

@@ -45,7 +45,7 @@ struct backup_row {
 	/* From the subject's marker in `home`. Both are 0 for a directory entry, and for a key without a subject. */
 	uint64_t subject_id;
 	uint32_t generation;
-	bool preserved;	       /* A legal hold keeps the key, even if `expires_us` has passed. */
+	bool preserved;	       /* A legal hold or `retain` keeps the key, even if `expires_us` has passed. */
 	bool guards_selection; /* This is a hold row, and `selects` has accepted a key of its subject. */
 	bool large;	       /* `value` is the manifest of a large value. */
 };

@@ -15,6 +15,7 @@
 #include "tests/fuzz/edits.h"
 #include "wire/certificate.h"
 #include "base/resolve.h"
+#include "wire/command_retain.h"
 #include "wire/hold.h"
 #include "wire/subject.h"
 #include "wire/trace.h"
@@ -126,13 +127,20 @@ static void check_traceparent(struct bytes input)
 static void check_holds(struct bytes input)
 {
 	static uint8_t encoded[HOLD_ROW_SIZE_MAX];
+	struct packer packer = { .data = encoded, .capacity = sizeof(encoded) };
+	struct retain_step step;
 	struct hold_edit edit;
 	struct hold_row row;
 
+	if (retain_step_decode(input, &step)) {
+		retain_step_encode(&step, &packer);
+		assert(bytes_equal(pack_result(&packer), input));
+	}
 	if (hold_row_decode(input, &row)) {
 		const struct bytes again = hold_row_encode(&row, encoded);
 
-		assert(bytes_equal(again, input) && (hold_row_level(input) == HOLD_NONE) == (row.hold_count == 0));
+		assert(bytes_equal(again, input) &&
+			(hold_row_level(input) == HOLD_NONE) == (row.hold_count == 0 && !hold_row_is_sealed(&row)));
 	}
 	if (hold_edit_decode(input, &edit)) {
 		const struct bytes again = hold_edit_encode(&edit, encoded);

@@ -1,11 +1,13 @@
-/* Legal holds: rules LH1 to LH6 in docs/internals/holds.md. The invariant is that no operation removes held data.
- * Clients use the product's routing, and the checks read what a client would. */
+/* Legal holds and retention: the rules in docs/internals/holds.md. The invariant is that no operation removes held
+ * data. Clients use the product's routing, and the checks read what a client would. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/time_units.h"
+#include "replication/group/hlc.h"
 #include "server/replica/erasure/records.h"
+#include "server/replica/hold/retention.h"
 #include "tests/sim/backup_read.h"
 #include "tests/sim/eraser.h"
 #include "tests/sim/found.h"
@@ -18,6 +20,8 @@
 /* Only an erasure ever removes the first key. The second has a TTL. */
 enum { KEY_KEPT, KEY_EXPIRING, KEYS = 4 };
 enum { SUBJECTS = 6, ROUNDS = 3, FAULTS = 4, TEXT_MAX = 48, ATTACK_MS = 60, TTL_S = 4, PATIENCE_MS = 90000 };
+
+enum { INVOICES = 1000 }; /* From this number on, a customer's keys have no subject. */
 
 struct customer {
 	unsigned number;
@@ -38,6 +42,7 @@ static struct {
 	struct caller *officer, *attacker;
 	struct customer customers[SUBJECTS];
 	bool attacking;
+	bool retains; /* The homes have `retain`, and nobody has a hold. */
 	struct attack erasures[1024];
 	unsigned erasure_count, refused;
 } run;
@@ -57,7 +62,9 @@ static struct bytes key_of(unsigned number, unsigned index)
 {
 	static char text[TEXT_MAX];
 
-	if (subject_of(number).kind == SUBJECT_BY_TAG)
+	if (number >= INVOICES)
+		snprintf(text, sizeof(text), "inv" BACKUP_UNTRACKED "%u/%u", number, index);
+	else if (subject_of(number).kind == SUBJECT_BY_TAG)
 		snprintf(text, sizeof(text), "tag" BACKUP_UNTRACKED "%u{%u}", index, number);
 	else
 		snprintf(text, sizeof(text), "seg/%u" BACKUP_UNTRACKED "%u", number, index);
@@ -104,7 +111,7 @@ static struct operation_spec put_of(unsigned number, unsigned index)
 		.key = key_of(number, index),
 		.value = bytes_text("v"),
 		.life_us = index == KEY_EXPIRING ? TTL_S * SECOND_US : 0,
-		.home = "first" };
+		.home = number < INVOICES ? "first" : NULL };
 }
 
 /* The value lasts until the next call. */
@@ -115,6 +122,11 @@ static struct operation_spec edit_of(struct bytes name, struct hold_edit edit)
 	return (struct operation_spec){
 		.operation = OPERATION_HOLD, .key = name, .value = hold_edit_encode(&edit, value)
 	};
+}
+
+static struct operation_spec deferral_of(struct bytes name, enum deferred_kind kind)
+{
+	return edit_of(name, (struct hold_edit){ .action = HOLD_DEFER, .kind = (uint8_t)kind });
 }
 
 static struct operation_spec placing_of(unsigned number, bool preserves, uint64_t until_us)
@@ -196,10 +208,12 @@ static void send_attack(struct customer *customer, struct prng *prng)
 	const uint64_t kind = prng_below(prng, 12);
 	struct operation_spec spec = put_of(number, index);
 
-	if (kind == 0)
+	if (kind < 4 && number >= INVOICES)
+		spec = deferral_of(key_of(number, KEY_KEPT), DEFERRED_KEY);
+	else if (kind == 0)
 		spec = erasure_of(number);
 	else if (kind == 1)
-		spec = key_erasure_of(number);
+		spec = run.retains ? deferral_of(key_of(number, KEY_KEPT), DEFERRED_PREFIX) : key_erasure_of(number);
 	else if (kind < 4)
 		spec = (struct operation_spec){ .operation = OPERATION_SUBJECT_JOB,
 			.task = SUBJECT_TASK_MOVE,
@@ -207,7 +221,7 @@ static void send_attack(struct customer *customer, struct prng *prng)
 			.home = kind == 2 ? "first" : "second" };
 	else if (kind < 6)
 		spec = (struct operation_spec){ .operation = OPERATION_DELETE, .key = key_of(number, index) };
-	else if (kind < 8)
+	else if (kind < 8 && number < INVOICES)
 		spec = transaction_of(number, index);
 	struct sim_call *call = caller_request(run.attacker, &spec);
 
@@ -222,7 +236,7 @@ static void on_attack(struct world *world, void *arg, uint64_t value, struct buf
 	(void)arg, (void)value, (void)bytes;
 	if (!run.attacking)
 		return;
-	if (customer->hold != 0 && run.attacker->running < SUBJECTS)
+	if ((customer->hold != 0 || run.retains) && run.attacker->running < SUBJECTS)
 		send_attack(customer, &world->load);
 	world_at(world, world->now_ns + ATTACK_MS * MS_NS, on_attack, NULL, 0, NULL);
 }
@@ -274,7 +288,8 @@ static void change_range(const struct map_shard *shard)
 static void cause_fault(void)
 {
 	struct world *world = run.world;
-	const struct rig_subject subject = subject_of(run.customers[prng_below(&world->faults, SUBJECTS)].number);
+	const struct rig_subject subject =
+		subject_of(run.customers[prng_below(&world->faults, SUBJECTS)].number % INVOICES);
 	const unsigned home = (unsigned)prng_below(&world->faults, 2);
 	const struct rig_leader leader = rig_await_leader(&run.rig, &subject, home);
 
@@ -374,8 +389,7 @@ static bool was_found(struct bytes name)
 
 static void defer(struct bytes name, enum deferred_kind kind)
 {
-	expect(insist(edit_of(name, (struct hold_edit){ .action = HOLD_DEFER, .kind = (uint8_t)kind })), STATUS_HELD,
-		"an erasure under a hold");
+	expect(insist(deferral_of(name, kind)), STATUS_HELD, "an erasure of held data");
 }
 
 /* The leader's clock jumps past the hold's end, and it restarts with that clock. At the true end, the erasures of a key
@@ -548,6 +562,220 @@ static void play_erasures(struct world *world)
 		restore_prefixes(world);
 }
 
+/* --- retention ---------------------------------------------------------------------------------------------- */
+
+/* Sets `retain` on both homes, binds the invoices to the first, and waits until the leaders have logged it. */
+static void set_retention(uint32_t first_s, uint32_t second_s)
+{
+	static struct policy policies[2];
+	static struct change_binding invoices = { .prefix = "inv/", .prefix_size = 4, .policy = "first" };
+	struct change change = {
+		.kind = CHANGE_APPLY, .policies = policies, .policy_count = 2, .bindings = &invoices, .binding_count = 1
+	};
+	const struct rig_subject subject = subject_of(0);
+
+	for (unsigned i = 0; i < 2; i++) {
+		policies[i] = *map_policy_find(world_newest_map(run.world), run.rig.policies[i]);
+		policies[i].id = policies[i].epoch = policies[i].changed_us = 0;
+		policies[i].retain_s = i == 0 ? first_s : second_s;
+	}
+	if (!failed() && found_change(run.world, &change, 30 * (uint64_t)WORLD_SECOND) != STATUS_OK)
+		world_fail(run.world, "the retention is refused: %s", found_detail());
+	for (unsigned i = 0, ms = 0; i < 2 && !failed(); ms += 100) {
+		const struct rig_leader leader = rig_await_leader(&run.rig, &subject, i);
+
+		if (!failed() && driver_retention(leader.hosted->driver)->retain_s == policies[i].retain_s)
+			i++;
+		else if (ms > PATIENCE_MS)
+			world_fail(run.world, "an idle shard does not log its retention");
+		story_wait_ms(run.world, 100);
+	}
+}
+
+static void create_retained(struct customer *customer, unsigned number)
+{
+	*customer = (struct customer){ .number = number };
+	for (unsigned i = 0; i < KEYS && !failed(); i++) {
+		const struct sim_call *put = insist(put_of(number, i));
+
+		if (put->status != STATUS_HELD) /* An attempt with an unknown outcome has written it. */
+			expect(put, STATUS_OK, "a first write");
+		customer->versions[i] = version_of(number, i);
+	}
+}
+
+/* Returns how many of the customer's keys must still be there. */
+static unsigned check_retained(const struct customer *customer, uint32_t retain_s)
+{
+	unsigned count = 0;
+
+	for (unsigned i = 0; i < KEYS && !failed(); i++) {
+		const uint64_t version = version_of(customer->number, i);
+
+		if (world_wall_us(run.world) + 2 * SECOND_US >
+			hlc_wall_us(customer->versions[i]) + retain_s * SECOND_US)
+			continue;
+		count++;
+		if (version != customer->versions[i] && !failed())
+			world_fail(run.world, "key %u of customer %u was removed or replaced while retained", i,
+				customer->number);
+	}
+	return count;
+}
+
+static void wait_out(const struct customer *customer, uint32_t retain_s)
+{
+	while (check_retained(customer, retain_s) > 0 && !failed())
+		story_wait_ms(run.world, 1000);
+}
+
+static void check_deferred(const struct customer *customer)
+{
+	bool deferred = false;
+
+	for (const struct attack *at = run.erasures; at < run.erasures + run.erasure_count && !failed(); at++) {
+		if (at->customer == customer && at->call->status == STATUS_OK)
+			world_fail(run.world, "an erasure of customer %u succeeded while retained", customer->number);
+		deferred |= at->customer == customer && at->call->status == STATUS_HELD;
+	}
+	run.refused += deferred;
+	if (deferred)
+		await_absence(customer->number, KEY_KEPT, "its deferred erasure is due");
+	await_absence(customer->number, KEY_EXPIRING, "its TTL and its retention have passed");
+}
+
+/* The first customer's keys are older than the rule, and the last two customers have no subject. */
+static void play_retention(struct world *world)
+{
+	enum { RETAIN_S = 80 };
+	unsigned checked = 0;
+
+	if (!begin(world, false))
+		return;
+	create_retained(&run.customers[0], 0);
+	run.customers[0].versions[KEY_EXPIRING] = 0; /* It may expire before the rule. */
+	set_retention(RETAIN_S, RETAIN_S);
+	for (unsigned i = 1; i < SUBJECTS; i++)
+		create_retained(&run.customers[i], i < SUBJECTS - 2 ? i : INVOICES + i);
+	run.retains = run.attacking = true;
+	on_attack(world, NULL, 0, NULL);
+	for (unsigned i = 0; i < FAULTS && !failed(); i++)
+		cause_fault();
+	run.attacking = false;
+	while (run.attacker->running > 0 && !failed())
+		story_wait_ms(world, 2 * ATTACK_MS);
+	for (unsigned i = 0; i < SUBJECTS; i++)
+		checked += check_retained(&run.customers[i], RETAIN_S);
+	if (checked == 0 && !failed())
+		world_fail(world, "the faults have outlasted the retention: the run does not count");
+	for (unsigned i = 0; i < SUBJECTS; i++)
+		wait_out(&run.customers[i], RETAIN_S);
+	for (unsigned i = 0; i < SUBJECTS; i++)
+		check_deferred(&run.customers[i]);
+	if (run.refused == 0 && !failed())
+		world_fail(world, "no erasure has met a retained key: the run does not count");
+}
+
+static struct operation_spec move_of(unsigned number, const char *home)
+{
+	return (struct operation_spec){ .operation = OPERATION_SUBJECT_JOB,
+		.task = SUBJECT_TASK_MOVE,
+		.key = key_of(number, KEY_KEPT),
+		.home = home };
+}
+
+/* A subject has free keys and a younger one. Its erasure deletes the former at once, and has no record until the last
+ * is gone. Meanwhile the leader's clock jumps past the end of all retention, and it restarts with that clock. */
+static void play_retention_clock(struct world *world)
+{
+	enum { RETAIN_S = 30 };
+	const struct rig_subject subject = subject_of(0);
+	struct customer *young = &run.customers[0], *invoices = &run.customers[1];
+
+	if (!begin(world, false))
+		return;
+	set_retention(RETAIN_S, RETAIN_S - 1);
+	create(0);
+	expect(insist(move_of(0, "second")), STATUS_HELD, "a move to a home that retains less");
+	story_wait_ms(world, 1000 * (RETAIN_S + 3));
+	expect(insist(put_of(0, 3)), STATUS_OK, "an overwrite of a key whose retention has ended");
+	young->versions[3] = version_of(0, 3);
+	create_retained(invoices, INVOICES);
+	expect(insist(erasure_of(0)), STATUS_HELD, "an erasure of a subject with a retained key");
+	defer(key_of(INVOICES, KEY_KEPT), DEFERRED_KEY);
+	await_absence(0, KEY_KEPT, "it is free, and its subject is being erased");
+	struct world_node *leader = rig_await_leader(&run.rig, &subject, 0).at;
+
+	if (failed())
+		return;
+	world->stats.faults++;
+	leader->wall_error_us += 3600 * (int64_t)SECOND_US;
+	story_wait_ms(world, 3000);
+	story_kill(world, leader->slot, false);
+	story_start(world, leader->slot);
+	story_name_leader(world, rig_shard(&run.rig, &subject, 0)->id, leader->id);
+	expect(insist((struct operation_spec){ .operation = OPERATION_DELETE, .key = key_of(0, 3) }), STATUS_HELD,
+		"a deletion under a clock that is ahead");
+	if (!failed() && (check_retained(young, RETAIN_S) != 1 || record_count() != 0))
+		world_fail(world, "an erasure has a record although its key is retained");
+	wait_out(young, RETAIN_S);
+	wait_out(invoices, RETAIN_S);
+	await_absence(0, 3, "its retention has ended");
+	await_absence(INVOICES, KEY_KEPT, "its retention has ended");
+	story_wait_ms(world, 8000);
+	const struct rig_leader last = rig_await_leader(&run.rig, &subject, 0);
+
+	if (!failed() && rig_marker(&run.rig, &subject, last).state != SUBJECT_TOMBSTONE)
+		world_fail(world, "a subject without retained keys is not erased");
+	if (!failed() && (!was_found(key_of(INVOICES, KEY_KEPT)) || version_of(INVOICES, 2) == 0))
+		world_fail(world, "a key's deferred erasure must leave its record, and spare the other keys");
+}
+
+/* The cluster loses retained keys, some of which have expired or have a deferred erasure. The restore must bring back
+ * all with their dates, and the erasure. */
+static void play_retention_restore(struct world *world)
+{
+	enum { RETAIN_S = 90 };
+	struct planned_restore plan;
+
+	if (!begin(world, true) || !rig_allow_target(&run.rig))
+		return;
+	world->stats.faults++;
+	set_retention(RETAIN_S, RETAIN_S);
+	create_retained(&run.customers[0], 0);
+	create_retained(&run.customers[1], INVOICES);
+	defer(key_of(INVOICES, KEY_KEPT), DEFERRED_KEY);
+	story_wait_ms(world, 1000 * (TTL_S + 2));
+	(void)backups_complete(world, true);
+	if (failed() || !restore_planner_plan(world, (struct restore_flags){ .policy = "first" }, &plan))
+		return;
+	const struct rig_subject subject = subject_of(0);
+	uint8_t memory[TXN_PART_HEAD_MAX + LARGE_KEY_SIZE], row[LARGE_KEY_SIZE];
+	struct packer parts;
+
+	pack_init(&parts, memory, sizeof(memory));
+	txn_part_pack(
+		&(struct txn_part){ .kind = TXN_DELETE, .key = subject_hold_key(0, key_of(INVOICES, KEY_KEPT), row) },
+		&parts);
+	rig_propose(rig_await_leader(&run.rig, &subject, 0),
+		(struct command){ .kind = COMMAND_TXN, .value = pack_result(&parts) });
+	set_retention(0, 0);
+	for (unsigned i = 0; i < 2 * KEYS; i++)
+		(void)insist((struct operation_spec){
+			.operation = OPERATION_DELETE, .key = key_of(i < KEYS ? 0 : INVOICES, i % KEYS) });
+	await_absence(0, KEY_KEPT, "its policy retains nothing");
+	set_retention(RETAIN_S, RETAIN_S);
+	restore(world, &plan);
+	story_wait_ms(world, 3000);
+	if (check_retained(&run.customers[0], RETAIN_S) + check_retained(&run.customers[1], RETAIN_S) != 2 * KEYS &&
+		!failed())
+		world_fail(world, "the restore has outlasted the retention: the run does not count");
+	expect(insist(put_of(INVOICES, 2)), STATUS_HELD, "an overwrite of a restored key");
+	wait_out(&run.customers[1], RETAIN_S);
+	await_absence(INVOICES, KEY_KEPT, "its restored erasure is due");
+	await_absence(0, KEY_EXPIRING, "its TTL and its retention have passed");
+}
+
 static void workload_knobs(struct world_knobs *knobs)
 {
 	story_lossy(knobs);
@@ -581,5 +809,11 @@ static const struct scenario scenarios[] = {
 		play_restore },
 	{ "holds-erasures", "a restore neither repeats nor undoes a deferred erasure, and a prefix brings its holds",
 		restore_knobs, play_erasures },
+	{ "retain", "no write, expiry, erasure, move, split, merge or crash removes a retained key", workload_knobs,
+		play_retention },
+	{ "retain-clock", "a clock that is ahead frees no key, and an erasure deletes each key once it is free",
+		clock_knobs, play_retention_clock },
+	{ "retain-restore", "a restore keeps write dates, expired keys that are retained, and deferred erasures",
+		restore_knobs, play_retention_restore },
 };
 const struct stories stories_holds = { scenarios, sizeof(scenarios) / sizeof(scenarios[0]) };

@@ -39,13 +39,13 @@ bool restore_batch_next(struct restore_cursor *cursor, struct restore_row *row)
 	if (!txn_part_next(&cursor->parts, &expect) || !txn_part_next(&cursor->parts, &put))
 		return false;
 	*row = (struct restore_row){ put.key, put.value, put.expires_us, expect.version, put.large,
-		cursor->batch->histories[cursor->next++] };
+		cursor->batch->histories[cursor->next++], put.version != 0 };
 	return true;
 }
 
 size_t restore_row_size(const struct restore_row *row)
 {
-	return 2 * (TXN_PART_HEAD_MAX + row->key.size) + row->value.size;
+	return 2 * (TXN_PART_HEAD_MAX + row->key.size) + row->value.size + (row->keeps_version ? sizeof(uint64_t) : 0);
 }
 
 bool restore_batch_append(struct restore_batch *batch, const struct restore_row *row)
@@ -57,6 +57,7 @@ bool restore_batch_append(struct restore_batch *batch, const struct restore_row 
 		return false;
 	txn_part_pack(&(struct txn_part){ .kind = TXN_EXPECT, .key = row->key, .version = row->expected }, parts);
 	txn_part_pack(&(struct txn_part){ .kind = TXN_PUT,
+			      .version = row->keeps_version ? row->history.version : 0,
 			      .key = row->key,
 			      .value = row->value,
 			      .ends = row->expires_us != 0,

@@ -128,13 +128,15 @@ static enum status route_key(struct restore_writer *writer, const struct restore
 		.shard = binding->subject == SUBJECT_NONE,
 		.hash = subject.hash,
 		.probe = restore_probe_for_key(writer, binding, policy, subject.hash, row) };
+	struct restore_row dated = *row;
 
+	dated.keeps_version = policy->retain_s != 0 && !key_is_internal(row->key); /* RT4 */
 	if (route.probe != PROBE_NONE)
-		return route.probe == PROBE_IMPOSSIBLE ? STATUS_NOT_LEADER : put_in_batch(writer, route, 0, row);
+		return route.probe == PROBE_IMPOSSIBLE ? STATUS_NOT_LEADER : put_in_batch(writer, route, 0, &dated);
 	if (key_is_alias_row(row->key))
 		return restore_alias_start(writer, &route, row);
 	return restore_is_upload_row(row->key) ? send_chunk(writer, &route, row)
-					       : put_in_batch(writer, route, hash_key(row->key), row);
+					       : put_in_batch(writer, route, hash_key(row->key), &dated);
 }
 
 /* An entry is named by a hash, so it can be copied only between equal bindings and secrets. Otherwise the subject's

@@ -29,6 +29,7 @@ struct restore_row {
 	uint64_t expected; /* The version that the write expects; 0: absent. */
 	bool large;	   /* `value` is a manifest. */
 	struct restore_history history;
+	bool keeps_version; /* It is written with `history.version`, which is its write date. */
 };
 
 /* What must be read before a row can do without an unavailable shard. */

@@ -152,18 +152,6 @@ static void replica_close(struct hosted *hosted)
 	free(hosted->feeds->holders);
 }
 
-static bool on_proposing(void *arg, struct driver *driver)
-{
-	struct hosted *hosted = node_hosted(arg, driver_group_id(driver));
-
-	return hosted == NULL || feeds_sync_first(arg, hosted);
-}
-
-static void feeds_attach(struct driver_owner *owner)
-{
-	owner->proposing = on_proposing;
-}
-
 const struct service feeds_service = {
 	.state_size = sizeof(struct node_feeds),
 	.replica_size = sizeof(struct shard_feeds),
@@ -175,5 +163,5 @@ const struct service feeds_service = {
 	.replica_open = replica_open,
 	.replica_turned = replica_turned,
 	.replica_close = replica_close,
-	.attach = feeds_attach,
+	.proposing = feeds_sync_first,
 };

@@ -109,7 +109,7 @@ static bool keys_fit(const struct cluster_map *map, const struct map_shard *shar
 	struct unpacker parts;
 	struct txn_part part;
 
-	if (ask->subject.id != 0 || operation_scope(ask->operation) == REQUEST_ON_SUBJECT)
+	if (ask->subject.id != 0 || ask->operation == OPERATION_SUBJECT_JOB)
 		return false;
 	if (operation_has_prefix(ask->operation))
 		return true;

@@ -27,13 +27,20 @@ static enum status check_upload_step(const struct node *node, const struct messa
 	return *why == NULL ? STATUS_OK : STATUS_INVALID;
 }
 
+/* RT4: a restored key keeps its write date, which is its version. */
+static bool restores_versions(const struct node *node, const struct message_request *ask)
+{
+	return ask->restore_version != 0 && map_feature(node_map_in_force(node), FEATURE_RETAIN) &&
+	       txn_check_copy(ask->value) == STATUS_OK;
+}
+
 static enum status check_transaction(const struct node *node, const struct message_request *ask, const char **why)
 {
 	if (check_expiry(ask, why) != STATUS_OK)
 		return STATUS_INVALID;
 	enum status status = ask->key.size > 0 ? STATUS_INVALID : txn_check(ask->value);
 	if (status == STATUS_INVALID && operation_is_write(ask->operation) && ask->txn_step.size == 0 &&
-		ask->key.size == 0 && txn_check_large(ask->value) == STATUS_OK)
+		ask->key.size == 0 && (txn_check_large(ask->value) == STATUS_OK || restores_versions(node, ask)))
 		return check_upload_step(node, ask, why);
 	*why = status == STATUS_TOO_LARGE
 		       ? "the transaction exceeds its limits: 256 expected keys, 256 written keys and 1 MiB in total"

@@ -6,6 +6,8 @@
 #include "server/node/gateway/gateway.h"
 #include "server/node/residency.h"
 #include "server/replica/duplicates.h"
+#include "server/replica/hold/holds.h"
+#include "server/replica/hold/retention.h"
 #include "wire/command_add.h"
 
 bool gateway_check_origin(struct node *node, struct client_write *write)
@@ -164,6 +166,15 @@ void gateway_outcome_reply(struct node *node, struct hosted *hosted, const struc
 		reply->reply.copies = copies_of(hosted, outcome);
 }
 
+static const char *why_held(const struct driver *driver)
+{
+	if (driver_retention(driver)->retain_s == 0)
+		return "a legal hold preserves the key, so it cannot be overwritten or deleted";
+	if (driver_holds(driver)->shape_count == 0)
+		return "the policy retains the key, so it cannot be overwritten or deleted yet";
+	return "the policy retains the key, or a legal hold preserves it, so it cannot be overwritten or deleted";
+}
+
 void gateway_answer_write(
 	struct node *node, struct hosted *hosted, struct pending *pending, const struct driver_outcome *outcome)
 {
@@ -188,8 +199,7 @@ void gateway_answer_write(
 	if (pending->lock_timed_out)
 		reply.reply.detail = bytes_text(reply_lock_timed_out);
 	else if (outcome->status == STATUS_HELD)
-		reply.reply.detail =
-			bytes_text("a legal hold preserves the key, so it cannot be overwritten or deleted");
+		reply.reply.detail = bytes_text(why_held(hosted->driver));
 	else if (outcome->status == STATUS_QUORUM_UNAVAILABLE)
 		reply.reply.detail = bytes_text("the shard has no quorum at the moment; nothing was proposed");
 	node_reply(node, pending->connection, &reply);

@@ -3,6 +3,10 @@
 #include "server/node/hold/keeper.h"
 
 #include "base/time_units.h"
+#include "policy/map/restore_table.h"
+#include "policy/map/subject_binding.h"
+#include "policy/restore/unfilled.h"
+#include "replication/group/hlc.h"
 #include "replication/subject/hold_edit.h"
 #include "server/node/backup/records.h"
 #include "server/node/core.h"
@@ -13,6 +17,7 @@
 #include "server/node/subject/request.h"
 #include "server/node/subject/subject_rows.h"
 #include "server/replica/hold/holds.h"
+#include "server/replica/hold/retention.h"
 
 enum {
 	PAGE_ROWS = 32,
@@ -20,7 +25,12 @@ enum {
 	PASS_RESTS = 4,	   /* plus this many times the duration of the first. */
 	CLOCK_POLL_S = 60, /* The wall clock may be corrected, so the next end is compared with it this often. */
 	DELETES_MAX = 128, /* Keys in one step. */
-	STEP_PARTS_SIZE_MAX = HOLD_PARTS_SIZE_MAX + DELETES_MAX * (TXN_PART_HEAD_MAX + KEY_SIZE_MAX),
+	STEP_PARTS_SIZE_MAX = HOLD_PARTS_SIZE_MAX + (DELETES_MAX + 1) * (TXN_PART_HEAD_MAX + KEY_SIZE_MAX),
+};
+
+/* Unix times; both are 0 if there is no key. */
+struct write_dates {
+	uint64_t oldest_us, newest_us;
 };
 
 /* Exists once a replica that leads has had a hold row. */
@@ -30,15 +40,18 @@ struct hold_keeper {
 	uint64_t start_ns;    /* During a pass, when it began. */
 	uint64_t next_end_us; /* The earliest end of a hold that the last pass saw, or UINT64_MAX. */
 	uint64_t fenced_ns;   /* When it last closed the restore fence to a name. */
+	uint64_t rests_us;    /* The earliest write date on which an erasure rests, or 0. */
 	struct hold_counts counts;
 
 	/* The running pass. */
 	struct row_reader *page; /* Entries of the index; NULL between passes. */
 	uint32_t position;	 /* Of the next entry in the page. */
 	struct hold_counts counting;
-	struct row_reader *keys; /* Keys under the prefix that the row at `position` erases, or NULL. */
-	uint64_t keys_version;	 /* Of that row, when the read of the keys began. */
-	uint64_t keys_epoch;	 /* Of the map at that time. */
+	struct row_reader *keys;     /* Keys that the row at `position` erases, or NULL. */
+	uint64_t keys_version;	     /* Of that row, when the read of the keys began. */
+	uint64_t keys_epoch;	     /* Of the map at that time. */
+	uint32_t keys_position;	     /* Of the erasure in that row. */
+	struct write_dates retained; /* Of the retained keys that the current search has met. */
 };
 
 /* One hold row while the keeper looks at it. */
@@ -46,8 +59,12 @@ struct visit {
 	struct node *node;
 	struct hosted *hosted;
 	struct hold_keeper *keeper;
-	struct bytes name; /* The subject's. */
-	struct subject subject;
+	struct bytes name; /* The row's owner. */
+	const struct map_binding *binding;
+	struct subject subject; /* Zero for a key that has none. */
+	const struct retention *retention;
+	uint32_t position; /* Of the erasure that is due. */
+	bool seals;	   /* The step seals the subject. */
 	struct stored_holds holds;
 	uint64_t map_epoch;
 	struct packer parts;
@@ -76,29 +93,40 @@ static void step_proposed(
 
 static const struct pending_type step_type = { .kind = PENDING_INTERNAL, .proposed = step_proposed };
 
-/* Adds the row to the parts. The guard keeps the step out of a copy that is not the valid one. */
+/* Adds the row to the parts. A subject's guard, like a fence for other keys, keeps the step out of a copy that is not
+ * the valid one. */
 static void propose(struct visit *visit)
 {
-	uint8_t memory[SUBJECT_ROW_KEY_MAX];
-	const struct bytes key = subject_row_key(&visit->subject, SUBJECT_ROW_MARKER, memory);
+	uint8_t memory[SUBJECT_ROW_KEY_MAX], value[SUBJECT_MARKER_SIZE];
+	struct command command = { .kind = COMMAND_TXN, .map_epoch = visit->map_epoch };
 	struct marker_row marker;
 	uint64_t token;
 
+	if (visit->subject.binding != NULL) {
+		const struct bytes key = subject_row_key(&visit->subject, SUBJECT_ROW_MARKER, memory);
+
+		if (marker_in_effect(visit->hosted, key, true, &marker) != STATUS_OK ||
+			marker.marker.state != SUBJECT_OPEN)
+			return;
+		command.guard =
+			(struct command_guard){ .kind = GUARD_CLIENT, .marker = key, .version = marker.version };
+		if (visit->seals) /* The rewrite waits for prepared transactions, which may create keys. */
+			txn_part_pack(&(struct txn_part){ .kind = TXN_PUT,
+					      .key = key,
+					      .value = subject_marker_encode(&marker.marker, value) },
+				&visit->parts);
+	}
 	hold_rows_pack(&visit->holds, true, &visit->parts);
 	assert(!visit->parts.overflow);
-	if (marker_in_effect(visit->hosted, key, true, &marker) != STATUS_OK || marker.marker.state != SUBJECT_OPEN ||
-		pending_take(visit->node, &step_type, &token) == NULL)
+	if (pending_take(visit->node, &step_type, &token) == NULL)
 		return;
-	driver_propose(visit->hosted->driver,
-		&(struct command){ .kind = COMMAND_TXN,
-			.map_epoch = visit->map_epoch,
-			.value = pack_result(&visit->parts),
-			.guard = { .kind = GUARD_CLIENT, .marker = key, .version = marker.version } },
-		0, token, node_time(visit->node));
+	command.value = pack_result(&visit->parts);
+	driver_propose(visit->hosted->driver, &command, 0, token, node_time(visit->node));
 	node_touch(visit->node, visit->hosted);
 }
 
-/* LH2: the job row is written in the transaction that finds no hold. From then on, none can be placed. */
+/* LH2: the job row is written in the transaction that finds no hold. From then on, none can be placed. A seal stays
+ * until the job deletes the row. */
 static void queue_subject_erasure(struct visit *visit)
 {
 	const struct subject_job job = { .kind = SUBJECT_JOB_ERASE, .name = visit->name };
@@ -108,13 +136,83 @@ static void queue_subject_erasure(struct visit *visit)
 			      .key = subject_row_key(&visit->subject, SUBJECT_ROW_JOB, key),
 			      .value = subject_job_encode(&job, value) },
 		&visit->parts);
-	visit->holds.row.erasure_count = 0;
+	if (!hold_row_is_sealed(&visit->holds.row))
+		visit->holds.row.erasure_count = 0;
 	propose(visit);
 }
 
-static void pack_delete(struct visit *visit, struct bytes key)
+static bool has_erasure_job(const struct visit *visit)
 {
+	uint8_t key[SUBJECT_ROW_KEY_MAX];
+	struct buffer *row = NULL;
+	struct stored_value stored;
+	struct subject_job job;
+	const bool found = engine_get(driver_engine(visit->hosted->driver), ENGINE_SPACE_KEYS,
+				   subject_row_key(&visit->subject, SUBJECT_ROW_JOB, key), &row) == STATUS_OK &&
+			   stored_value_decode(buffer_bytes(row), &stored) == STATUS_OK &&
+			   subject_job_decode(stored.value, &job) == STATUS_OK && job.kind == SUBJECT_JOB_ERASE;
+
+	buffer_unref(row);
+	return found;
+}
+
+/* Adds the key's deletion to the parts, unless it is retained. `row` is at least the head of its row. */
+static bool delete_if_free(struct visit *visit, struct bytes key, const struct buffer *row)
+{
+	struct write_dates *retained = &visit->keeper->retained;
+	struct stored_value stored;
+
+	if (stored_value_decode(buffer_bytes(row), &stored) == STATUS_OK &&
+		retention_covers(visit->retention, hlc_wall_us(stored.version))) {
+		const uint64_t written_us = hlc_wall_us(stored.version);
+
+		if (retained->newest_us == 0 || written_us < retained->oldest_us)
+			retained->oldest_us = written_us;
+		if (written_us > retained->newest_us)
+			retained->newest_us = written_us;
+		return false;
+	}
 	txn_part_pack(&(struct txn_part){ .kind = TXN_DELETE, .key = key }, &visit->parts);
+	return true;
+}
+
+/* After a complete search: whether the erasure must rest. A key that an earlier search found counts even if it is
+ * absent, because a restore may yet bring it back. */
+static bool meets_retention(const struct visit *visit, struct deferred_erasure *erasure)
+{
+	const struct write_dates *found = &visit->keeper->retained;
+	const uint64_t newest_us = found->newest_us > erasure->newest_us ? found->newest_us : erasure->newest_us;
+
+	if (newest_us == 0 || !retention_covers(visit->retention, newest_us))
+		return false;
+	erasure->oldest_us = found->newest_us != 0 ? found->oldest_us : newest_us;
+	erasure->newest_us = newest_us;
+	erasure->until_us = retention_end_us(visit->retention, newest_us);
+	return true;
+}
+
+/* Ends a step that has `deleted` keys. `complete`: it has seen all keys of the row's first erasure.
+ *
+ * RT3: an erasure gets no record while it has a retained key. A subject without any key is first sealed, and then
+ * searched again, so that its job cannot meet one. A key that is written after the record is no part of the erasure. */
+static void end_deletion(struct visit *visit, bool deleted, bool complete)
+{
+	struct hold_row *row = &visit->holds.row;
+	struct deferred_erasure *erasure = &row->erasures[0];
+
+	if (hold_row_is_sealed(row)) {
+		if (!deleted && visit->keeper->retained.newest_us == 0) {
+			assert(complete);
+			queue_subject_erasure(visit);
+			return;
+		}
+		erasure->stage = DEFERRED_DUE;
+	}
+	const bool rests = complete && erasure->stage == DEFERRED_DUE && meets_retention(visit, erasure);
+
+	hold_note_deletion(row, deleted, complete && !rests);
+	visit->seals = hold_row_is_sealed(row);
+	propose(visit);
 }
 
 static void keys_read(void *node)
@@ -122,20 +220,50 @@ static void keys_read(void *node)
 	wake(node, 0);
 }
 
-static void start_reading_keys(struct visit *visit, struct bytes prefix, struct bytes after)
+/* A subject has its name as a key, and the keys below that, or with tags any key of its binding. False: no memory. */
+static bool select_subject(struct visit *visit, bool first, uint8_t memory[KEY_SIZE_MAX + 1], struct bytes *prefix)
 {
-	struct row_reader *keys = visit->keeper->keys = subject_read_new(READ_KEYS);
+	const struct map_binding *binding = visit->subject.binding;
+	struct row_reader *keys = visit->keeper->keys;
 
-	if (keys == NULL)
+	if (binding->subject == SUBJECT_BY_TAG) {
+		uint64_t *hash = malloc(sizeof(*hash));
+
+		if (hash == NULL)
+			return false;
+		*hash = visit->subject.hash.low;
+		subject_read_filter(keys, node_map_in_force(visit->node), binding, hash, 1);
+		*prefix = bytes_of(binding->prefix, binding->prefix_size);
+		return true;
+	}
+	memcpy(memory, visit->name.data, visit->name.size);
+	memory[visit->name.size] = '/';
+	*prefix = bytes_of(memory, binding->subject == SUBJECT_BY_KEY ? 0 : visit->name.size + 1);
+	return !first || row_reader_add(keys, visit->name) != NULL;
+}
+
+static void start_reading_keys(struct visit *visit, const struct deferred_erasure *erasure, struct bytes after)
+{
+	struct row_reader *keys = visit->keeper->keys = subject_read_new(READ_HEADS);
+	struct bytes prefix = erasure->name;
+	uint8_t memory[KEY_SIZE_MAX + 1];
+
+	if (keys == NULL ||
+		(erasure->kind == DEFERRED_SUBJECT && !select_subject(visit, after.size == 0, memory, &prefix))) {
+		subject_read_free(keys);
+		visit->keeper->keys = NULL;
 		return;
+	}
+	const bool only_name = erasure->kind == DEFERRED_SUBJECT && visit->subject.binding->subject == SUBJECT_BY_KEY;
+
 	subject_read_notify(keys, keys_read, visit->node);
-	subject_read_start(keys, visit->node, visit->hosted, &prefix, after);
+	subject_read_start(keys, visit->node, visit->hosted, only_name ? NULL : &prefix, after);
 	wake(visit->node, 0);
 }
 
-/* Deletes the first keys under the prefix. The collector then removes the chunks of large values. The step has the map
- * epoch of the read, so it fails if the subject's hash range has left and come back since (J9). */
-static void delete_prefix(struct visit *visit, const struct deferred_erasure *erasure)
+/* Deletes the first free keys of a prefix or subject. The collector then removes the chunks of large values. The step
+ * has the map epoch of the read, so it fails if the subject's hash range has left and come back since (J9). */
+static void delete_keys(struct visit *visit, const struct deferred_erasure *erasure)
 {
 	struct hold_keeper *keeper = visit->keeper;
 	struct row_reader *keys = keeper->keys;
@@ -144,26 +272,29 @@ static void delete_prefix(struct visit *visit, const struct deferred_erasure *er
 	if (keys == NULL) {
 		keeper->keys_version = visit->holds.version;
 		keeper->keys_epoch = visit->map_epoch;
-		start_reading_keys(visit, erasure->name, bytes_of(NULL, 0));
+		keeper->keys_position = visit->position;
+		keeper->retained = (struct write_dates){ 0 };
+		start_reading_keys(visit, erasure, bytes_of(NULL, 0));
 		return;
 	}
 	keeper->keys = NULL;
 	for (; seen < keys->count && count < DELETES_MAX; seen++) {
-		if (key_is_internal(buffer_bytes(keys->rows[seen].key)))
-			continue;
-		pack_delete(visit, buffer_bytes(keys->rows[seen].key));
-		count++;
+		const struct found_row *found = &keys->rows[seen];
+		const struct bytes key = buffer_bytes(found->key);
+
+		if (found->row != NULL && !key_is_internal(key) &&
+			subject_has_key(node_map_in_force(visit->node), &visit->subject, key))
+			count += delete_if_free(visit, key, found->row);
 	}
-	const bool valid = keys->job.status == STATUS_OK && keeper->keys_version == visit->holds.version;
+	const bool valid = keys->job.status == STATUS_OK && keeper->keys_version == visit->holds.version &&
+			   keeper->keys_position == visit->position;
 	const bool complete = seen == keys->count && keys->last == NULL;
 
 	visit->map_epoch = keeper->keys_epoch;
-	if (valid && count == 0 && !complete) {
-		start_reading_keys(visit, erasure->name, buffer_bytes(keys->last));
-	} else if (valid) {
-		hold_note_deletion(&visit->holds.row, count > 0, complete);
-		propose(visit);
-	}
+	if (valid && count == 0 && !complete)
+		start_reading_keys(visit, erasure, buffer_bytes(keys->last));
+	else if (valid)
+		end_deletion(visit, count > 0, complete);
 	subject_read_free(keys);
 }
 
@@ -172,13 +303,10 @@ static void delete_key(struct visit *visit, struct bytes key)
 	struct buffer *row = NULL;
 	const enum status status = engine_get(driver_engine(visit->hosted->driver), ENGINE_SPACE_KEYS, key, &row);
 
+	visit->keeper->retained = (struct write_dates){ 0 };
+	if (status == STATUS_OK || status == STATUS_NOT_FOUND)
+		end_deletion(visit, status == STATUS_OK && delete_if_free(visit, key, row), true);
 	buffer_unref(row);
-	if (status != STATUS_OK && status != STATUS_NOT_FOUND)
-		return;
-	if (status == STATUS_OK)
-		pack_delete(visit, key);
-	hold_note_deletion(&visit->holds.row, status == STATUS_OK, true);
-	propose(visit);
 }
 
 /* The subject's name stands for the hold row, so that a running restore judges its deferred erasures again. */
@@ -196,18 +324,19 @@ static void close_fence(struct visit *visit, const struct exclusion *item)
 static void record_erasure(struct visit *visit, const struct deferred_erasure *erasure)
 {
 	const struct cluster_map *map = node_map_in_force(visit->node);
-	const struct map_binding *binding = visit->subject.binding;
+	unsigned home_count;
+	const uint64_t *homes = binding_homes(visit->binding, &home_count);
 	const bool is_prefix = erasure->kind == DEFERRED_PREFIX;
 	struct exclusion_record record = { .item = { .kind = is_prefix ? EXCLUSION_PREFIX : EXCLUSION_KEY,
 						   .prefix_size = is_prefix ? (uint32_t)erasure->name.size : 0,
 						   .hash = hash_keyed(erasure->name, map->hash_secret),
 						   .origin = exclusion_origin_of(map) },
-		.policy_count = binding->among_count };
+		.policy_count = (uint8_t)home_count };
 	const uint64_t salt = htole64(visit->holds.version);
 	uint8_t memory[1 + 2 * RECORD_ROW_SIZE_MAX];
 	struct packer step;
 
-	memcpy(record.policies, binding->among, binding->among_count * sizeof(*binding->among));
+	memcpy(record.policies, homes, home_count * sizeof(*homes));
 	pack_init(&step, memory, sizeof(memory));
 	pack_u8(&step, RECORDS_ADD);
 	erasure_record_pack(&record, bytes_of(&salt, sizeof(salt)), &step);
@@ -225,20 +354,48 @@ static void record_erasure(struct visit *visit, const struct deferred_erasure *e
 	propose(visit);
 }
 
+/* A restore may write a row with an erasure before the retained keys that this must wait for. */
+static bool awaits_restore(const struct visit *visit)
+{
+	const struct cluster_map *map = node_map_in_force(visit->node);
+	const struct policy *policy = map_policy_find(map, visit->hosted->policy);
+
+	if (visit->retention->retain_s == 0 || policy == NULL)
+		return false;
+	for (uint32_t i = 0; i < map->restores->task_count; i++)
+		if (!restore_has_ended(&map->restores->tasks[i].progress) &&
+			strcmp(map->restores->tasks[i].source.policy, policy->name) == 0)
+			return true;
+	return policy_may_hide_retained_keys(map, policy);
+}
+
+static void continue_subject_erasure(struct visit *visit, const struct deferred_erasure *erasure)
+{
+	if (hold_row_is_sealed(&visit->holds.row) && has_erasure_job(visit))
+		return;
+	if (shard_retains(visit->node, visit->hosted))
+		delete_keys(visit, erasure);
+	else
+		queue_subject_erasure(visit);
+}
+
 /* LH4: a deferred erasure gets its record only after its keys were deleted, and both steps expect a row without holds.
  * No restore writes the keys once the record is applied and the fence has drained, so they are then deleted again. */
 static void continue_erasure(struct visit *visit)
 {
 	const struct deferred_erasure *erasure = &visit->holds.row.erasures[0];
 
+	hold_move_erasure_first(&visit->holds.row, visit->position);
+	if (erasure->stage == DEFERRED_DUE && awaits_restore(visit))
+		return;
 	if (erasure->kind == DEFERRED_SUBJECT)
-		queue_subject_erasure(visit);
+		continue_subject_erasure(visit, erasure);
 	else if (hold_needs_record(erasure))
 		record_erasure(visit, erasure);
 	else if (erasure->stage == DEFERRED_RECORDED && restore_fence_is_pending(visit->node, visit->keeper->fenced_ns))
 		return;
 	else if (erasure->kind == DEFERRED_PREFIX)
-		delete_prefix(visit, erasure);
+		delete_keys(visit, erasure);
 	else
 		delete_key(visit, erasure->name);
 }
@@ -278,23 +435,52 @@ static void count_row(struct hold_keeper *keeper, const struct hold_row *row)
 		keeper->next_end_us = hold_next_end_us(row);
 }
 
+/* The position of the first erasure that does not rest, or the number of erasures. */
+static uint32_t first_due(struct visit *visit)
+{
+	const struct hold_row *row = &visit->holds.row;
+	struct hold_keeper *keeper = visit->keeper;
+
+	for (uint32_t i = 0; i < row->erasure_count; i++) {
+		const uint64_t oldest_us = row->erasures[i].oldest_us;
+
+		if (oldest_us == 0 || !retention_covers(visit->retention, oldest_us))
+			return i;
+		if (keeper->rests_us == 0 || oldest_us < keeper->rests_us)
+			keeper->rests_us = oldest_us;
+	}
+	return row->erasure_count;
+}
+
+/* Whether the map puts the hold row in this shard. Sets the visit's binding, and its subject if there is one. */
+static bool locate(struct visit *visit, struct bytes key)
+{
+	const struct cluster_map *map = node_map_in_force(visit->node);
+	const struct map_shard *shard = map_shard_find(map, visit->hosted->group);
+	const enum subject_match match = subject_of_key(map, key, &visit->subject);
+
+	visit->binding = map_binding_of(map, key);
+	if (shard == NULL || visit->binding == NULL || !map_shard_has(shard, map_key_hash(map, key)))
+		return false;
+	return match == SUBJECT_KEY_USER || (match == SUBJECT_KEY_OUTSIDE && visit->binding->policy == shard->policy);
+}
+
 /* If it leaves keeper->keys set, the row is visited again when that read has ended. */
 static void visit_row(struct node *node, struct hosted *hosted, struct bytes key)
 {
-	const struct cluster_map *map = node_map_in_force(node);
-	const struct map_shard *shard = map_shard_find(map, hosted->group);
 	struct hold_keeper *keeper = hosted->hold_keeper;
-	struct visit visit = { node, hosted, keeper, key_owner(key), .map_epoch = map->epoch };
+	struct visit visit = { node, hosted, keeper, key_owner(key), .retention = driver_retention(hosted->driver),
+		.map_epoch = node_map_in_force(node)->epoch };
 	const struct hold_row *row = &visit.holds.row;
 
-	if (subject_of_key(map, key, &visit.subject) != SUBJECT_KEY_USER || shard == NULL ||
-		!map_shard_has(shard, visit.subject.hash.low) ||
-		hold_rows_read(hosted, visit.subject.binding, key, &visit.holds) != STATUS_OK) {
+	if (!locate(&visit, key) || hold_rows_read(hosted, visit.binding, key, &visit.holds) != STATUS_OK) {
 		keeper->wanted = true; /* The map is behind, or a sweep is about to delete the row. */
 	} else {
 		if (keeper->keys == NULL)
 			count_row(keeper, row);
-		if (row->hold_count == 0 ? row->erasure_count > 0 : hold_next_end_us(row) <= node_time(node).wall_us)
+		visit.position = first_due(&visit);
+		if (row->hold_count == 0 ? visit.position < row->erasure_count
+					 : hold_next_end_us(row) <= node_time(node).wall_us)
 			take_step(&visit);
 	}
 	buffer_unref(visit.holds.stored);
@@ -410,6 +596,7 @@ static void schedule_pass(struct node *node, struct hosted *hosted)
 		keeper->wanted = false;
 		keeper->start_ns = now_ns;
 		keeper->next_end_us = UINT64_MAX;
+		keeper->rests_us = 0;
 		keeper->counting = (struct hold_counts){ 0 };
 		start_page(node, hosted);
 	}
@@ -449,7 +636,7 @@ static void keeper_notice(struct node *node, struct hosted *hosted)
 {
 	struct holds *holds = driver_holds(hosted->driver);
 
-	if (holds->shape_count == 0)
+	if (!holds->has_rows)
 		return;
 	const bool leads = driver_leads(hosted->driver);
 
@@ -457,7 +644,11 @@ static void keeper_notice(struct node *node, struct hosted *hosted)
 		hosted->hold_keeper = calloc(1, sizeof(*hosted->hold_keeper));
 	struct hold_keeper *keeper = hosted->hold_keeper;
 
-	if (keeper == NULL || (keeper->leads == leads && !holds->changed))
+	if (keeper == NULL)
+		return;
+	if (keeper->rests_us != 0 && !retention_covers(driver_retention(hosted->driver), keeper->rests_us))
+		keeper->rests_us = 0;
+	else if (keeper->leads == leads && !holds->changed)
 		return;
 	holds->changed = false;
 	keeper->leads = leads;

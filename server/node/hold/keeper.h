@@ -1,6 +1,6 @@
-/* At each shard's leader: releases the holds whose end has come, runs the erasures that no hold defers any more, and
- * counts the rest. The hold rows are the only durable state. Runs on the event loop; rows are read on the block pool.
- * See docs/internals/holds.md. */
+/* At each shard's leader: releases the holds whose end has come, runs the erasures that neither a hold nor
+ * retention defers any more, and counts the rest. The hold rows are the only durable state. Runs on the event loop;
+ * rows are read on the block pool. See docs/internals/holds.md. */
 #ifndef DOMICILE_SERVER_NODE_HOLD_KEEPER_H
 #define DOMICILE_SERVER_NODE_HOLD_KEEPER_H
 

@@ -44,14 +44,17 @@ static bool locates_subjects(const struct client_request *request)
 	return !request->plain && route->kind != ROUTE_SUBJECT;
 }
 
-/* LH7: the request erases a subject's data in a home whose holds may be only in its backups. */
+/* LH7: the request erases a subject's data in a home whose holds may be only in its backups, or any data of a policy
+ * whose retained keys may be. */
 static bool may_override_hold(const struct cluster_map *map, const struct client_request *request)
 {
 	const struct message_request *ask = &request->message->ask;
+	const bool of_subject = !request->plain && request_route(request)->kind == ROUTE_SUBJECT;
 
-	return !request->plain && request_route(request)->kind == ROUTE_SUBJECT && belongs_to_erasure(ask) &&
-	       ask->operation != OPERATION_FEED_ACK && ask->operation != OPERATION_FEED_STATUS &&
-	       policy_may_hide_holds(map, request->policy);
+	return !locates_subjects(request) && belongs_to_erasure(ask) && ask->operation != OPERATION_FEED_ACK &&
+	       ask->operation != OPERATION_FEED_STATUS &&
+	       ((of_subject && policy_may_hide_holds(map, request->policy)) ||
+		       policy_may_hide_retained_keys(map, request->policy));
 }
 
 /* A transaction that was prepared before the policy became unfilled must still release its locks. */

@@ -6,6 +6,7 @@
 #include "server/node/core.h"
 #include "server/node/meta_change.h"
 #include "server/replica/hold/holds.h"
+#include "server/replica/hold/retention.h"
 
 enum status hold_rows_read(
 	const struct hosted *hosted, const struct map_binding *binding, struct bytes key, struct stored_holds *holds)
@@ -17,7 +18,7 @@ enum status hold_rows_read(
 	holds->row.hold_count = holds->row.erasure_count = 0;
 	holds->version = 0;
 	holds->stored = NULL;
-	if (driver_holds(hosted->driver)->shape_count == 0)
+	if (!driver_holds(hosted->driver)->has_rows)
 		return STATUS_OK;
 	const enum status status =
 		engine_get(driver_engine(hosted->driver), ENGINE_SPACE_KEYS, row_key, &holds->stored);
@@ -42,6 +43,20 @@ void hold_rows_pack(const struct stored_holds *holds, bool changed, struct packe
 		txn_part_pack(
 			&(struct txn_part){ .kind = TXN_PUT, .key = key, .value = hold_row_encode(&holds->row, value) },
 			parts);
+}
+
+bool shard_retains(const struct node *node, const struct hosted *hosted)
+{
+	const struct policy *policy = map_policy_find(node_map_in_force(node), hosted->policy);
+
+	return driver_retention(hosted->driver)->retain_s != 0 || (policy != NULL && policy->retain_s != 0);
+}
+
+bool home_retains_less(const struct cluster_map *map, uint64_t home, uint64_t than)
+{
+	const struct policy *destination = map_policy_find(map, home), *source = map_policy_find(map, than);
+
+	return destination != NULL && source != NULL && destination->retain_s < source->retain_s;
 }
 
 bool hold_rows_announce(struct node *node)

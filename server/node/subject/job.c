@@ -424,6 +424,14 @@ static void cancel_for_lack_of_room(struct job *job)
 	job->gave_up = false;
 }
 
+/* RT4: the rules may have changed since the move was requested. */
+static bool would_shorten_retention(const struct job *job)
+{
+	return (job->progress.phase == JOB_COPY || job->progress.phase == JOB_COPY_FROZEN) &&
+	       home_retains_less(
+		       node_map_in_force(job->runner->node), job->progress.destination, job->runner->hosted->policy);
+}
+
 /* J6: an attempt that fails or stalls is abandoned at once, because a frozen subject is not served. */
 static void handle_failure(struct job *job)
 {
@@ -431,11 +439,18 @@ static void handle_failure(struct job *job)
 		end_job(job);
 		return;
 	}
+	const bool shortens = would_shorten_retention(job);
+
 	stop_work(job);
 	job->progress.phase = JOB_ABANDON;
-	job->gave_up = true;
-	if (job->full_node != 0)
+	job->gave_up = !shortens;
+	if (shortens) {
+		log_warn("cancelling a subject's move: the destination retains keys for less time",
+			LOG_H("group", job->runner->hosted->group));
+		job->progress.destination = 0;
+	} else if (job->full_node != 0) {
 		cancel_for_lack_of_room(job);
+	}
 }
 
 void job_run(struct job *job)
@@ -454,6 +469,7 @@ void job_run(struct job *job)
 	if (!job_subject(job, &subject))
 		end_job(job);
 	while (job->ended_ns == 0) {
+		job->failed = job->failed || would_shorten_retention(job);
 		const bool succeeded = !job->failed && run_phase(job, &subject);
 
 		if (job->failed)

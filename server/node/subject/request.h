@@ -8,6 +8,8 @@
 #include "server/replica/subject/markers.h"
 #include "server/replica/watch/changes.h"
 
+struct client_write;
+
 /* It is ROUTE_PLAIN and has no binding if the gateway has routed the request by itself. */
 PRIVATE_PART(request_route, struct subject_route, struct client_request, route)
 
@@ -56,6 +58,9 @@ struct buffer *hold_edit_keep(const struct client_request *request); /* With its
  * with a change of the hold row. An edit is in pending->after, and so is the job of a subject's erasure. */
 bool hold_takes_over(struct node *node, struct hosted *hosted, struct pending *pending, const struct command *command,
 	const struct marker_row *marker);
+
+/* Serves an OPERATION_HOLD that defers the erasure of a key without a subject. */
+void hold_defer_plain_key(struct node *node, struct client_write *write);
 
 /* request_read.c */
 /* The marker is as expected, and no write to it is pending. The caller checks the lease afterwards. */

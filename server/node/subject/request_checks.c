@@ -3,6 +3,7 @@
 #include "policy/map/awaited.h"
 #include "server/node/residency.h"
 #include "server/node/subject/alias_request.h"
+#include "server/node/subject/hold_rows.h"
 #include "server/node/subject/request.h"
 #include "wire/txn.h"
 
@@ -75,10 +76,15 @@ static bool job_is_allowed(struct node *node, const struct policy *home, const s
 /* Not inlined, so that other requests do not pay for its stack frame. */
 static __attribute__((noinline)) bool check_job(const struct client_request *request)
 {
+	const struct message_request *ask = &request->message->ask;
 	char why[256];
 
-	return job_is_allowed(request->loop, request->policy, request->who, &request->message->ask, why, sizeof(why)) ||
-	       request_refuse(request, STATUS_RESIDENCY_REFUSED, why);
+	if (!job_is_allowed(request->loop, request->policy, request->who, ask, why, sizeof(why)))
+		return request_refuse(request, STATUS_RESIDENCY_REFUSED, why);
+	return !home_retains_less(node_map_in_force(request->loop), ask->version, request->policy->id) ||
+	       request_refuse(request, STATUS_HELD,
+		       "the new home retains keys for less time than the present one; choose another, or raise its "
+		       "`retain`");
 }
 
 bool subject_check_job(const struct node *node, struct client_request *request)

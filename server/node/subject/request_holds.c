@@ -31,6 +31,8 @@ static enum status check_edit(const struct node *node, const struct message_requ
 	*why = "the request for a hold is malformed";
 	if (!hold_edit_decode(ask->value, &edit) || edit.kind == DEFERRED_SUBJECT)
 		return STATUS_INVALID;
+	if (edit.kind == DEFERRED_KEY && subject_of_key(map, ask->key, &subject) == SUBJECT_KEY_OUTSIDE)
+		return STATUS_OK;
 	*why = "only subjects have holds, and no subject binding covers the name";
 	if (edit.kind == DEFERRED_PREFIX ? subject_of_prefix(map, ask->key, &subject)
 					 : subject_of_key(map, ask->key, &subject) == SUBJECT_KEY_USER)
@@ -40,17 +42,26 @@ static enum status check_edit(const struct node *node, const struct message_requ
 
 const struct request_handler HANDLER_OF(OPERATION_HOLD) = { .check = check_edit, .serve = gateway_serve_write };
 
+static bool only_defers(const struct hold_row *row, struct bytes key)
+{
+	return row->hold_count == 0 && row->erasure_count == 1 && row->erasures[0].kind == DEFERRED_KEY &&
+	       bytes_equal(row->erasures[0].name, key);
+}
+
 /* Whether a restore writes the row where the subject's binding puts it, and only if it is absent. */
 static bool is_restored_row(const struct cluster_map *map, const struct txn_part *part, const struct txn_part *previous)
 {
 	uint8_t key[LARGE_KEY_SIZE];
 	struct subject subject;
 	struct hold_row row;
+	const enum subject_match match = subject_of_key(map, part->key, &subject);
+	const uint16_t shape = match == SUBJECT_KEY_USER ? subject_shape_of(subject.binding) : 0;
 
 	return part->kind == TXN_PUT && previous->kind == TXN_EXPECT && previous->version == 0 &&
 	       bytes_equal(previous->key, part->key) && part->expires_us == 0 && hold_row_decode(part->value, &row) &&
-	       subject_of_key(map, part->key, &subject) == SUBJECT_KEY_USER &&
-	       bytes_equal(subject_hold_key(subject_shape_of(subject.binding), part->key, key), part->key);
+	       (match == SUBJECT_KEY_USER ||
+		       (match == SUBJECT_KEY_OUTSIDE && only_defers(&row, key_owner(part->key)))) &&
+	       bytes_equal(subject_hold_key(shape, part->key, key), part->key);
 }
 
 const char *hold_rows_refusal(const struct cluster_map *map, const struct message_request *ask)
@@ -210,18 +221,19 @@ static struct hold_verdict place(
 static struct hold_verdict judge(struct hold_decision *decision, const struct marker_row *marker)
 {
 	const uint64_t now_us = node_time(decision->node).wall_us;
+	const bool retains = shard_retains(decision->node, decision->hosted);
 	struct hold_row *row = &decision->holds.row;
 	struct hold_edit edit;
 
 	if (pending_subject(decision->pending)->concern == CONCERN_ERASES_SUBJECT)
-		return hold_defer(row, DEFERRED_SUBJECT, decision->name, now_us);
+		return hold_defer(row, DEFERRED_SUBJECT, decision->name, retains, now_us);
 	const bool decoded = hold_edit_decode(buffer_bytes(decision->pending->after), &edit);
 
 	assert(decoded); /* hold_edit_keep() has encoded it. */
 	if (edit.action == HOLD_PLACE)
 		return place(decision, &edit.hold, marker);
 	if (edit.action == HOLD_DEFER)
-		return hold_defer(row, edit.kind, decision->name, now_us);
+		return hold_defer(row, edit.kind, decision->name, retains, now_us);
 	const struct hold_verdict verdict = hold_release(row, edit.hold.id);
 
 	/* An earlier copy of the request may have released it. */
@@ -276,9 +288,12 @@ bool hold_takes_over(struct node *node, struct hosted *hosted, struct pending *p
 	const struct marker_row *marker)
 {
 	const enum hold_concern concern = pending_subject(pending)->concern;
+	/* RT3: only the keeper can tell that a subject has no retained key. */
+	const bool always_logs =
+		concern == CONCERN_EDITS || (concern == CONCERN_ERASES_SUBJECT && shard_retains(node, hosted));
 	struct driver_outcome outcome;
 
-	if (concern != CONCERN_EDITS && driver_holds(hosted->driver)->shape_count == 0)
+	if (!always_logs && driver_holds(hosted->driver)->shape_count == 0)
 		return false;
 	struct hold_decision decision = { node, hosted, pending, command, .name = name_of(pending, command) };
 	bool takes_over = true;
@@ -287,7 +302,7 @@ bool hold_takes_over(struct node *node, struct hosted *hosted, struct pending *p
 		hold_rows_read(hosted, decision.subject.binding, decision.name, &decision.holds) != STATUS_OK ||
 		(places_hold(pending) && !hold_rows_announce(node)))
 		answer_busy(node, pending);
-	else if (concern != CONCERN_EDITS && decision.holds.row.hold_count == 0)
+	else if (!always_logs && decision.holds.row.hold_count == 0)
 		takes_over = false;
 	else if (concern != CONCERN_ERASES_KEY)
 		propose_verdict(&decision, marker);
@@ -297,4 +312,22 @@ bool hold_takes_over(struct node *node, struct hosted *hosted, struct pending *p
 		answer(node, pending, (struct promised_answer){ refused_erasure, 0, STATUS_HELD });
 	buffer_unref(decision.holds.stored);
 	return takes_over;
+}
+
+void hold_defer_plain_key(struct node *node, struct client_write *write)
+{
+	struct pending *pending = write->pending;
+	const struct bytes key = write->ask->key;
+	const struct map_binding *binding = map_binding_of(node_map_in_force(node), key);
+	struct hold_decision decision = { node, write->hosted, pending, &write->command, .name = key };
+
+	assert(binding != NULL && binding->subject == SUBJECT_NONE); /* The request has been routed. */
+	pending_subject(pending)->concern = CONCERN_EDITS;
+	pending->after = hold_edit_keep(write->request);
+	if (pending->after == NULL || !driver_rows_whole(write->hosted->driver) ||
+		hold_rows_read(write->hosted, binding, key, &decision.holds) != STATUS_OK)
+		answer_busy(node, pending);
+	else
+		propose_verdict(&decision, NULL);
+	buffer_unref(decision.holds.stored);
 }

@@ -410,8 +410,12 @@ bool subject_start_write(struct node *node, struct client_write *write)
 	const struct subject_route *route = request_route(write->request);
 	struct command *command = &write->command;
 
-	if (route->kind == ROUTE_PLAIN)
+	if (route->kind == ROUTE_PLAIN && write->ask->operation != OPERATION_HOLD)
 		return true;
+	if (route->kind == ROUTE_PLAIN) {
+		hold_defer_plain_key(node, write);
+		return false;
+	}
 	if (route->kind == ROUTE_SUBJECT) {
 		write_subject(node, write, &route->subject);
 		return false;

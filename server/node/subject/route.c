@@ -131,7 +131,7 @@ bool subject_route_of(const struct cluster_map *map, const struct map_shard *sha
 	case SUBJECT_KEY_OUTSIDE:
 		break;
 	}
-	if (ask->subject.id != 0 || operation_scope(ask->operation) == REQUEST_ON_SUBJECT)
+	if (ask->subject.id != 0 || ask->operation == OPERATION_SUBJECT_JOB)
 		return refuse(route, "the request names a subject, but no subject binding covers the key");
 	return false;
 }

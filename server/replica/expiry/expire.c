@@ -161,7 +161,7 @@ enum status expire_apply(struct driver *driver, struct change_record *change)
 	bool preserved = false;
 	enum status status = apply_find(driver, change, key, &state);
 	if (status == STATUS_OK)
-		status = holds_preserve(driver, change, key, &preserved);
+		status = holds_preserve(driver, change, key, state.version, &preserved);
 	if (status == STATUS_OK && !preserved && expire_reached(state, change))
 		apply_expire(driver, change, key, state);
 	return status;
@@ -272,7 +272,7 @@ static enum status row_look(
 		return status;
 	if (is_own(key, state, when_us) && state.expires_us <= look->wall_us) {
 		bool first, preserved;
-		status = holds_preserve(driver, NULL, key, &preserved);
+		status = holds_preserve(driver, NULL, key, state.version, &preserved);
 		if (status == STATUS_OK && preserved)
 			postpone(look, when_us, key, state);
 		if (status != STATUS_OK || preserved)

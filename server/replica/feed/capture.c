@@ -176,9 +176,9 @@ static void capture_write(struct feed_batch *capture, const struct command *comm
 	for (struct command_row row; entry_rows_next(&rows, &row);) {
 		struct feed_row change = { .kind = FEED_ROW_DELETE, .version = rows.stamp };
 
-		if (row.version != 0)
+		if (row.version != 0) /* A restored key may keep its version, but those in a feed must rise. */
 			change = feed_row_of_value(
-				&(struct stored_value){ row.version, row.expires_us, row.value, row.large });
+				&(struct stored_value){ rows.stamp, row.expires_us, row.value, row.large });
 		queue_change(capture, row.key, &change);
 	}
 }

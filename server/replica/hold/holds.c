@@ -1,9 +1,12 @@
 /* See holds.h. */
 #include "server/replica/hold/holds.h"
 
+#include "replication/group/hlc.h"
 #include "server/replica/feature.h"
+#include "server/replica/hold/retention.h"
 #include "wire/alias.h"
 #include "wire/command_keys.h"
+#include "wire/subject.h"
 
 struct holds *driver_holds(const struct driver *driver)
 {
@@ -23,7 +26,7 @@ static __attribute__((noinline)) void note_row(struct holds *holds, struct bytes
 {
 	const uint16_t shape = subject_shape_of_hold_key(key);
 
-	holds->changed = true;
+	holds->has_rows = holds->changed = true;
 	for (uint32_t i = 0; i < holds->shape_count; i++)
 		if (holds->shapes[i] == shape)
 			return;
@@ -59,20 +62,32 @@ const struct replica_feature holds_feature = { .state_size = sizeof(struct holds
 
 /* --- looking up a key --------------------------------------------------------------------------------------- */
 
-static enum status level_of_row(
-	struct driver *driver, const struct overlay *overlay, struct bytes key, enum hold_level *level)
+/* The value borrows from the overlay or from *row, which the caller releases. NOT_FOUND: the key is absent. */
+static enum status read_value(struct driver *driver, const struct overlay *overlay, struct bytes key,
+	struct buffer **row, struct bytes *value)
 {
 	const struct overlay_slot *written = overlay != NULL ? overlay_slot_of(overlay, key) : NULL;
 	struct stored_value stored;
-	struct buffer *row = NULL;
 
 	if (written != NULL) {
-		*level = written->state.version != 0 ? hold_row_level(written->value) : HOLD_NONE;
-		return STATUS_OK;
+		*value = written->value;
+		return written->state.version != 0 ? STATUS_OK : STATUS_NOT_FOUND;
 	}
-	enum status status = engine_get(driver_engine(driver), ENGINE_SPACE_KEYS, key, &row);
-	if (status == STATUS_OK && (status = stored_value_decode(buffer_bytes(row), &stored)) == STATUS_OK)
-		*level = hold_row_level(stored.value);
+	enum status status = engine_get(driver_engine(driver), ENGINE_SPACE_KEYS, key, row);
+	if (status == STATUS_OK && (status = stored_value_decode(buffer_bytes(*row), &stored)) == STATUS_OK)
+		*value = stored.large ? bytes_of(NULL, 0) : stored.value;
+	return status;
+}
+
+static enum status level_of_row(
+	struct driver *driver, const struct overlay *overlay, struct bytes key, enum hold_level *level)
+{
+	struct buffer *row = NULL;
+	struct bytes value;
+	const enum status status = read_value(driver, overlay, key, &row, &value);
+
+	if (status == STATUS_OK)
+		*level = hold_row_level(value);
 	buffer_unref(row);
 	return status == STATUS_NOT_FOUND ? STATUS_OK : status;
 }
@@ -102,13 +117,38 @@ enum status driver_hold_level(struct driver *driver, struct bytes key, enum hold
 	return level_of_key(driver, NULL, key, level);
 }
 
-enum status holds_preserve(struct driver *driver, const struct change_record *change, struct bytes key, bool *preserved)
+static bool is_retained(const struct driver *driver, struct bytes key, uint64_t version)
 {
+	return version != 0 && !key_is_internal(key) &&
+	       retention_covers(driver_retention(driver), hlc_wall_us(version));
+}
+
+/* A tombstone is the only reserved row with a TTL. Its value tells it from an application's key of the same form. */
+static enum status spare_tombstone(
+	struct driver *driver, const struct overlay *overlay, struct bytes key, bool *preserved)
+{
+	struct subject_marker marker;
+	struct buffer *row = NULL;
+	struct bytes value;
+	const enum status status = read_value(driver, overlay, key, &row, &value);
+
+	if (status == STATUS_OK && subject_marker_decode(value, &marker) == STATUS_OK &&
+		marker.state == SUBJECT_TOMBSTONE)
+		*preserved = false;
+	buffer_unref(row);
+	return status == STATUS_NOT_FOUND ? STATUS_OK : status;
+}
+
+enum status holds_preserve(
+	struct driver *driver, const struct change_record *change, struct bytes key, uint64_t version, bool *preserved)
+{
+	const struct overlay *overlay = change != NULL ? &change->apply->overlay : NULL;
 	enum hold_level level = HOLD_NONE;
-	const enum status status =
-		key_is_internal(key)
-			? STATUS_OK
-			: level_of_key(driver, change != NULL ? &change->apply->overlay : NULL, key, &level);
+
+	*preserved = is_retained(driver, key, version);
+	if (*preserved)
+		return guard_is_marker_key(key) ? spare_tombstone(driver, overlay, key, preserved) : STATUS_OK;
+	const enum status status = key_is_internal(key) ? STATUS_OK : level_of_key(driver, overlay, key, &level);
 
 	*preserved = level == HOLD_PRESERVES;
 	return status;
@@ -116,16 +156,35 @@ enum status holds_preserve(struct driver *driver, const struct change_record *ch
 
 /* --- clients' writes ---------------------------------------------------------------------------------------- */
 
-/* Sets *version to the key's if the key is preserved, and otherwise *preserved to false. */
-static enum status find_preserved(
-	struct driver *driver, struct change_record *change, struct bytes key, bool *preserved, uint64_t *version)
-{
-	struct key_state state = { 0 };
-	enum status status = holds_preserve(driver, change, key_owner(key), preserved);
+/* What the holds and the retention say about one key. */
+struct protection {
+	uint64_t version; /* Of the key, if it is preserved. */
+	bool preserved;
+	bool sealed; /* The key cannot be created. */
+};
 
-	if (status == STATUS_OK && *preserved)
+/* Directory rows, and the markers, jobs and outbox rows that a node writes, are no application's keys. */
+static bool is_reserved(const struct command *command, struct bytes key)
+{
+	struct hash128 subject;
+
+	return command->guard.kind == GUARD_ENTRIES || (command->client == 0 && guard_parse_key(key, &subject) != 0);
+}
+
+static enum status find_protection(
+	struct driver *driver, struct change_record *change, struct bytes key, struct protection *found)
+{
+	const bool is_key = !key_is_internal(key) && !is_reserved(&change->command, key);
+	const bool may_retain = is_key && driver_retention(driver)->retain_s != 0;
+	struct key_state state = { 0 };
+	enum hold_level level;
+	enum status status = level_of_key(driver, &change->apply->overlay, key_owner(key), &level);
+
+	if (status == STATUS_OK && (level == HOLD_PRESERVES || may_retain))
 		status = apply_find(driver, change, key, &state);
-	*version = state.version;
+	*found = (struct protection){ .version = state.version,
+		.preserved = level == HOLD_PRESERVES || (may_retain && is_retained(driver, key, state.version)),
+		.sealed = is_key && level == HOLD_SEALED };
 	return status;
 }
 
@@ -141,32 +200,36 @@ static __attribute__((noinline)) enum status check_parts(struct driver *driver, 
 	const struct command *command = &change->command;
 	const bool compares = command_has_trait(command->kind, COMMAND_COMPARES);
 	struct txn_part part;
-	bool removes = false;
+	bool removes = false, creates_sealed = false;
 
 	for (struct command_parts parts = command_parts_of(command); command_parts_next(&parts, &part);) {
-		uint64_t version;
-		bool preserved;
+		struct protection key;
 
 		if (part.is_range || !may_remove_data(&part)) /* A range's `version` is a digest. */
 			continue;
-		const enum status status = find_preserved(driver, change, part.key, &preserved, &version);
+		const enum status status = find_protection(driver, change, part.key, &key);
 		if (status != STATUS_OK)
 			return status;
-		if (preserved && ((part.kind == TXN_EXPECT && part.version != version) ||
-					 (compares && command->version != version)))
+		if (key.preserved && ((part.kind == TXN_EXPECT && part.version != key.version) ||
+					     (compares && command->version != key.version)))
 			return STATUS_OK;
-		removes = removes || (part.kind != TXN_EXPECT && version != 0);
+		removes = removes || (part.kind != TXN_EXPECT && key.preserved && key.version != 0);
+		creates_sealed = creates_sealed || (key.sealed && part.kind != TXN_EXPECT && part.kind != TXN_DELETE);
 	}
 	if (removes)
 		change->outcome.status = STATUS_HELD;
+	else if (creates_sealed) /* RT3 */
+		change->outcome.status = STATUS_BUSY;
 	return STATUS_OK;
 }
 
-/* LH1: no client's write replaces or deletes a key that a hold preserves. A job's steps are exempt: they copy a
- * subject, delete a copy that is not the valid one, or erase a subject that has no hold (LH2). */
+/* LH1: no client's write replaces or deletes a key that a hold preserves or the policy retains. A job's steps are
+ * exempt: they copy a subject, delete a copy that is not the valid one, or erase a subject that has neither a hold
+ * (LH2) nor a retained key (RT3). */
 enum status holds_check_write(struct driver *driver, struct change_record *change)
 {
-	if (replica_holds(driver)->shape_count == 0 || guard_is_job_step(&change->command.guard))
+	if ((replica_holds(driver)->shape_count | replica_retention(driver)->retain_s) == 0 ||
+		guard_is_job_step(&change->command.guard))
 		return STATUS_OK;
 	return check_parts(driver, change);
 }

@@ -5,6 +5,7 @@
 
 #include "server/replica/erasure/obsolete.h"
 #include "server/replica/feature.h"
+#include "server/replica/hold/retention.h"
 #include "server/replica/rows/absent_run.h"
 #include "server/replica/rows/load.h"
 #include "server/replica/rows/range_rows.h"
@@ -113,7 +114,8 @@ static bool is_full(const struct prefetch *prefetch)
 static void note_command(struct driver *driver, struct bytes body)
 {
 	const uint8_t kind = command_peek_kind(body);
-	const bool overwrites = command_has_trait(kind, COMMAND_OVERWRITES);
+	const bool reads_all = driver_retention(driver)->retain_s != 0 && command_is_write(kind);
+	const bool overwrites = command_has_trait(kind, COMMAND_OVERWRITES) && !reads_all;
 	const bool is_txn = command_scope(kind) == COMMAND_ON_PARTS;
 	struct command command;
 	struct txn_part part;
@@ -127,11 +129,11 @@ static void note_command(struct driver *driver, struct bytes body)
 		return;
 	struct command_parts parts = command_parts_of(&command);
 	for (size_t i = 0, at = 0; command_parts_next(&parts, &part); i++, at = parts.packed.at) {
-		if (is_txn && part.kind == TXN_DELETE) /* A transaction reads only what it expects. */
+		if (is_txn && !reads_all && part.kind == TXN_DELETE) /* A transaction reads only what it expects. */
 			continue;
 		if (part.is_range)
 			note_range(driver, &part, bytes_of(parts.packed.data + at, parts.packed.at - at));
-		else if (overwrites || (is_txn && part.kind == TXN_PUT))
+		else if (overwrites || (is_txn && !reads_all && part.kind == TXN_PUT))
 			note_put(driver, part.key);
 		else if (is_txn || i < BULK_PROBES)
 			note_key(driver, part.key);

@@ -52,7 +52,7 @@ static enum status check_sharing(struct driver *driver, struct change_record *ch
 		return STATUS_OK;
 	enum status status = counter_find(driver, change, key, &counter);
 	if (status == STATUS_OK)
-		status = holds_preserve(driver, change, key, &preserved);
+		status = holds_preserve(driver, change, key, change->entry.version, &preserved);
 	if (status == STATUS_OK && (preserved || count >= SHARERS_MAX || expire_reached(counter.state, change) ||
 					   counter.value + lowest < INT64_MIN || counter.value + highest > INT64_MAX))
 		change->outcome.status = STATUS_TXN_ABORTED;

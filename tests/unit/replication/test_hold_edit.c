@@ -54,22 +54,55 @@ static void test_an_erasure_is_noted_once_or_refused(void **state)
 	unsigned count = 0;
 
 	(void)state;
-	assert_int_equal(hold_defer(&row, DEFERRED_KEY, bytes_text("c/1/a"), NOW_US).answer, STATUS_OK);
+	assert_int_equal(hold_defer(&row, DEFERRED_KEY, bytes_text("c/1/a"), false, NOW_US).answer, STATUS_OK);
 	assert_int_equal(row.erasure_count, 0);
 	(void)place(&row, 0, false);
-	assert_true(hold_defer(&row, DEFERRED_KEY, bytes_text("c/1/a"), NOW_US).changed);
-	assert_true(hold_defer(&row, DEFERRED_PREFIX, bytes_text("c/1/a"), NOW_US).changed);
-	verdict = hold_defer(&row, DEFERRED_KEY, bytes_text("c/1/ab"), NOW_US);
+	assert_true(hold_defer(&row, DEFERRED_KEY, bytes_text("c/1/a"), false, NOW_US).changed);
+	assert_true(hold_defer(&row, DEFERRED_PREFIX, bytes_text("c/1/a"), false, NOW_US).changed);
+	verdict = hold_defer(&row, DEFERRED_KEY, bytes_text("c/1/ab"), false, NOW_US);
 	assert_true(verdict.answer == STATUS_HELD && !verdict.changed);
 	do {
 		names[count][0] = (uint8_t)count;
-		verdict = hold_defer(&row, DEFERRED_KEY, bytes_of(names[count++], sizeof(*names)), NOW_US);
+		verdict = hold_defer(&row, DEFERRED_KEY, bytes_of(names[count++], sizeof(*names)), false, NOW_US);
 	} while (verdict.changed);
 	assert_int_equal(verdict.answer, STATUS_TOO_LARGE);
 	assert_int_equal(level_of(&row), HOLD_DEFERS_ERASURE);
-	assert_true(hold_defer(&row, DEFERRED_SUBJECT, bytes_text("c/1"), NOW_US).changed);
-	assert_false(hold_defer(&row, DEFERRED_KEY, bytes_text("c/1/z"), NOW_US).changed);
+	assert_true(hold_defer(&row, DEFERRED_SUBJECT, bytes_text("c/1"), false, NOW_US).changed);
+	assert_false(hold_defer(&row, DEFERRED_KEY, bytes_text("c/1/z"), false, NOW_US).changed);
 	assert_int_equal(row.erasure_count, 1);
+}
+
+static void test_retention_defers_without_a_hold(void **state)
+{
+	static uint8_t value[HOLD_ROW_SIZE_MAX];
+	struct hold_row row = { 0 }, decoded;
+
+	(void)state;
+	assert_int_equal(hold_defer(&row, DEFERRED_KEY, bytes_text("c/1/a"), true, NOW_US).answer, STATUS_HELD);
+	assert_true(hold_defer(&row, DEFERRED_KEY, bytes_text("c/1/b"), true, NOW_US).changed);
+	row.erasures[0].oldest_us = 1, row.erasures[0].newest_us = 2, row.erasures[0].until_us = 3;
+	hold_move_erasure_first(&row, 1);
+	assert_true(hold_row_decode(hold_row_encode(&row, value), &decoded));
+	assert_true(decoded.erasures[0].newest_us == 0 && decoded.erasures[1].until_us == 3);
+
+	/* The key is written again before its erasure has ended. */
+	hold_note_deletion(&row, true, true);
+	assert_true(hold_defer(&row, DEFERRED_KEY, bytes_text("c/1/b"), true, NOW_US).changed);
+	assert_true(row.erasure_count == 2 && row.erasures[0].stage == DEFERRED_DUE);
+}
+
+static void test_only_a_hold_lifts_a_seal(void **state)
+{
+	struct hold_row row = { 0 };
+
+	(void)state;
+	assert_true(hold_defer(&row, DEFERRED_SUBJECT, bytes_text("c/1"), true, NOW_US).changed);
+	assert_int_equal(level_of(&row), HOLD_NONE);
+	hold_note_deletion(&row, false, true);
+	assert_false(hold_defer(&row, DEFERRED_SUBJECT, bytes_text("c/1"), true, NOW_US).changed);
+	assert_int_equal(level_of(&row), HOLD_SEALED);
+	(void)hold_release(&row, place(&row, 0, false).id);
+	assert_int_equal(level_of(&row), HOLD_NONE);
 }
 
 static void test_keys_that_come_back_get_another_record(void **state)
@@ -109,6 +142,8 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_each_hold_has_its_own_id_and_end),
 		cmocka_unit_test(test_an_erasure_is_noted_once_or_refused),
+		cmocka_unit_test(test_retention_defers_without_a_hold),
+		cmocka_unit_test(test_only_a_hold_lifts_a_seal),
 		cmocka_unit_test(test_keys_that_come_back_get_another_record),
 		cmocka_unit_test(test_a_reason_is_one_line_of_text),
 	};

@@ -21,6 +21,7 @@
 #include "server/node/health/disk_space.h"
 #include "server/node/reply.h"
 #include "server/node/slices/slices.h"
+#include "server/node/subject/hold_rows.h"
 #include "server/node/verbs.h"
 #include "server/replica/feed/queue.h"
 #include "server/replica/hold/holds.h"
@@ -193,7 +194,14 @@ static void await_release(const struct node *node, struct erase_poll *poll)
 static bool knows_holds(const struct cluster_map *map, const struct erase_poll *poll, char *why, size_t size)
 {
 	const struct policy *home = home_hiding_holds(map, map_binding_of(map, poll->query.known), poll->query.home);
+	const bool has_home = poll->query.home != 0 && erase_request_policy(&poll->request, poll->query.home) != NULL;
 
+	for (uint32_t i = 0; home == NULL && i < poll->request.policy_count; i++) {
+		const struct policy *policy = map_policy_find(map, poll->request.policies[i].id);
+
+		if (policy_may_hide_retained_keys(map, policy) && (!has_home || policy->id == poll->query.home))
+			home = policy;
+	}
 	if (home == NULL || poll->request.kind == ERASE_OLD_HOME)
 		return true;
 	unfilled_explain_holds(map, home, why, size);
@@ -289,6 +297,11 @@ static uint64_t search_replica(struct node *node, struct erase_poll *poll, struc
 	if (finding->presence != ERASE_ABSENT) {
 		explain_presence(poll, hosted, finding->presence);
 		return 0;
+	}
+	if (poll->unrecorded != 0 && shard_retains(node, hosted)) {
+		poll->searched = hosted;
+		erase_exclude_record(node, poll, false);
+		poll->searched = NULL;
 	}
 	if (finding->erased != 0 && poll->request.kind == ERASE_SUBJECT)
 		poll->answer.erased_in = hosted->policy;

@@ -14,6 +14,7 @@
 #include "server/node/core.h"
 #include "server/node/meta_change.h"
 #include "server/node/subject/request.h"
+#include "server/node/subject/hold_rows.h"
 #include "server/replica/hold/holds.h"
 
 static_assert((int)EXCLUSION_RECORD_POLICIES_MAX >= (int)ERASE_POLICIES_MAX, "a record lists a request's policies");
@@ -194,8 +195,8 @@ static struct buffer *records_of(const struct node *node, const struct erase_pol
 }
 
 /* LH4: placing a hold rewrites the marker, so the record expects the marker that was seen without a hold. A subject's
- * hash does not lead to its hold row, so in a shard with holds a subject that is still there gets no record. The search
- * reports it, and the client sends the erasure to this home, which runs or defers it. */
+ * hash does not lead to its hold row, so in a shard with holds or `retain` a subject that is still there gets no
+ * record. The search reports it, and the client sends the erasure to this home, which runs or defers it. */
 static void submit_unless_held(
 	struct node *node, const struct erase_poll *poll, struct hosted *hosted, struct bytes step)
 {
@@ -214,8 +215,17 @@ static void submit_unless_held(
 		return;
 	const bool is_here = row.marker.state == SUBJECT_OPEN || row.marker.state == SUBJECT_FROZEN;
 
-	if (poll->request.kind != ERASE_SUBJECT || !is_here || driver_holds(hosted->driver)->shape_count == 0)
+	if (poll->request.kind != ERASE_SUBJECT || !is_here ||
+		(driver_holds(hosted->driver)->shape_count == 0 && !shard_retains(node, hosted)))
 		erasure_records_submit_if(node, hosted, &(struct record_condition){ key, row.version }, step);
+}
+
+/* RT3: a shard with `retain` records a key or prefix only after a search has found none of its keys. */
+static bool may_submit(const struct node *node, const struct erase_poll *poll, const struct hosted *hosted)
+{
+	if (poll->searched != NULL)
+		return hosted == poll->searched;
+	return !erase_is_of_keys(poll->request.kind) || !shard_retains(node, hosted);
 }
 
 static bool await_records(
@@ -225,7 +235,7 @@ static bool await_records(
 		return true;
 	poll->unrecorded = hosted->group;
 	poll->answer.awaits_targets |= driver_leads(hosted->driver);
-	if (step != NULL && submits)
+	if (step != NULL && submits && may_submit(node, poll, hosted))
 		submit_unless_held(node, poll, hosted, buffer_bytes(step));
 	return false;
 }

@@ -25,6 +25,8 @@ struct erase_poll {
 	uint64_t vouched_ns; /* When one's finding led to an exclusion for all policies; 0 if none did. */
 	uint64_t absent_ns;  /* When the last of them was found to lack the name; 0 if none was. */
 	uint64_t unrecorded; /* A shard whose replica lacks the erasure's record; 0 if none does. */
+	/* While its record is submitted: a replica that was just found to lack the name. Otherwise NULL. */
+	const struct hosted *searched;
 	char reason[ERASE_REASON_MAX]; /* Why the node cannot confirm yet; empty if it can. */
 	uint8_t signature[ERASE_SIGNATURE_MAX];
 	uint8_t backups[ERASE_BACKUPS_SIZE_MAX];
