@@ -55,6 +55,7 @@ help:
 	  'make bench-txn          cross-shard transactions, compared with single writes and etcd; PARTS= ROUNDS=' \
 	  'make bench-redis        the Redis protocol, compared with redis-server (make test-deps); ROUNDS= READS=local' \
 	  'make bench-drivers      the language drivers, compared with C, redis-py and ioredis; ROUNDS=' \
+	  'make bench-round-trips  round trips of transactions, sign-ups and logins through each driver; LANGUAGES=' \
 	  'make bench-data         gets and YCSB A to F on ten times more data than cache; RECORDS=' \
 	  'make bench-large        a large value against dd, alone and beside small requests; MIB=' \
 	  'make bench-access       the cost of access control and of the access log; ROUNDS=' \

@@ -48,7 +48,11 @@ include $(DRIVERS:%=client/drivers/%/driver.mk)
 
 # Each driver compared with the C library, and with redis-py and ioredis.
 .PHONY: bench-drivers
-$(DRIVERS_WORK)/c/bench: $(call objects,bench/drivers/c/main.c base/clock.c) $(DRIVER_CORE)
+$(DRIVERS_WORK)/c/bench: $(call objects,bench/drivers/c/main.c bench/drivers/c/steps.c base/clock.c) $(DRIVER_CORE)
 	$(link) $^ -lpthread -lm
 bench-drivers: $(OUT)/bin/domctl $(OUT)/bin/domiciled $(DRIVERS_WORK)/c/bench $(addprefix driver-tests-,$(DRIVERS))
 	$(Q)OUT=$(abspath $(OUT)) bench/bench-drivers $(if $(ROUNDS),--rounds $(ROUNDS))
+
+.PHONY: bench-round-trips
+bench-round-trips: $(OUT)/bin/domctl $(OUT)/bin/domiciled $(DRIVERS_WORK)/c/bench $(addprefix driver-tests-,$(DRIVERS))
+	$(Q)OUT=$(abspath $(OUT)) bench/bench-round-trips $(if $(LANGUAGES),--languages $(LANGUAGES))

@@ -6,9 +6,10 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "bench/drivers/c/steps.h"
 #include "client/domicile.h"
 
-#define USAGE	  "usage: bench native KEY COUNT IN_FLIGHT"
+#define USAGE	  "usage: bench native KEY COUNT IN_FLIGHT, or bench steps REGION"
 #define COUNT_MAX 1000000000
 
 struct workload {
@@ -89,6 +90,10 @@ static void report(const struct workload *work, size_t count)
 
 int main(int argc, char **argv)
 {
+	if (argc == 3 && strcmp(argv[1], "steps") == 0) {
+		take_steps(argv[2]);
+		return 0;
+	}
 	if (argc != 5 || strcmp(argv[1], "native") != 0)
 		errx(2, USAGE);
 	const size_t count = parse_count(argv[3]);

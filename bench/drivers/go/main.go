@@ -17,7 +17,7 @@ import (
 )
 
 func usage() {
-	fmt.Fprintln(os.Stderr, "usage: bench native KEY COUNT IN_FLIGHT")
+	fmt.Fprintln(os.Stderr, "usage: bench native KEY COUNT IN_FLIGHT, or bench steps REGION")
 	os.Exit(2)
 }
 
@@ -58,6 +58,10 @@ func measure(call func(), count, inFlight int) []time.Duration {
 }
 
 func main() {
+	if len(os.Args) == 3 && os.Args[1] == "steps" {
+		takeSteps(os.Args[2])
+		return
+	}
 	if len(os.Args) != 5 || os.Args[1] != "native" {
 		usage()
 	}

@@ -26,9 +26,13 @@ final class Bench {
     }
 
     public static void main(String[] args) {
+        if (args.length == 2 && args[0].equals("steps")) {
+            Steps.takeSteps(args[1]);
+            return;
+        }
         String positive = "[1-9][0-9]{0,8}";
         if (args.length != 4 || !args[0].equals("native") || !args[2].matches(positive) || !args[3].matches(positive)) {
-            System.err.println("usage: bench native KEY COUNT IN_FLIGHT");
+            System.err.println("usage: bench native KEY COUNT IN_FLIGHT, or bench steps REGION");
             System.exit(2);
         }
         int count = Integer.parseInt(args[2]);

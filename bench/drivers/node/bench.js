@@ -2,7 +2,7 @@
 'use strict';
 /** @typedef {{ get(): Promise<Buffer | null>, close(): unknown }} Reader */
 
-const USAGE = 'usage: [REDIS_ADDRESS=host:port] bench native|redis KEY COUNT IN_FLIGHT';
+const USAGE = 'usage: [REDIS_ADDRESS=host:port] bench native|redis KEY COUNT IN_FLIGHT, or bench steps REGION';
 const WARM_UP_MAX = 20_000;
 
 /** @param {string} key @returns {Promise<Reader>} */
@@ -43,6 +43,10 @@ async function measure(reader, expected, count, inFlight) {
 
 async function main() {
 	const [mode, key, ...rest] = process.argv.slice(2);
+	if (mode === 'steps' && key && rest.length === 0) {
+		await require('./steps.js').takeSteps(key);
+		return;
+	}
 	if (!['native', 'redis'].includes(mode) || rest.length !== 2 || !rest.every((text) => /^[1-9]\d*$/.test(text)))
 		throw new Error(USAGE);
 	const [count, inFlight] = rest.map(Number);

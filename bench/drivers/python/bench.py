@@ -1,6 +1,7 @@
 """Measures gets of one key through the driver, or through redis-py and the Redis port at REDIS_ADDRESS.
 
 usage: bench native|asyncio|threads|gevent|redis|redis-asyncio KEY COUNT IN_FLIGHT
+       bench steps REGION
 
 `native` and `redis` send batches of IN_FLIGHT gets, and a latency is that of a batch. The others run IN_FLIGHT tasks,
 threads or greenlets.
@@ -121,6 +122,9 @@ def prepare(mode: str, key: bytes, in_flight: int) -> Run:
 
 
 def main() -> None:
+    if len(sys.argv) == 3 and sys.argv[1] == "steps":
+        importlib.import_module("steps").take_steps(sys.argv[2])  # Not above: gevent must patch its imports first.
+        return
     if len(sys.argv) != 5 or not all(word.isdecimal() and int(word) > 0 for word in sys.argv[3:]):
         sys.exit(__doc__)
     count = int(sys.argv[3])

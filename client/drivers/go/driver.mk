@@ -31,7 +31,7 @@ $(GO_WORK)/go.work: $(GO_MODULE)/go.mod
 	$(Q)$(GO_ENV) go build $(abspath $(GO_MODULE))
 $(GO_WORK)/adapter: $(wildcard tests/drivers/go/adapter/*.go) $(GO_WORK)/go.work
 	$(Q)$(GO_ENV) go build -o $@ ./$(<D)
-$(GO_WORK)/bench: bench/drivers/go/main.go $(GO_WORK)/go.work
+$(GO_WORK)/bench: $(wildcard bench/drivers/go/*.go) $(GO_WORK)/go.work
 	$(Q)$(GO_ENV) go build -o $@ ./$(<D)
 # GO_TEST_FLAGS=-race adds the race detector.
 $(GO_WORK)/tests: $(wildcard tests/drivers/go/*.go) $(GO_WORK)/go.work
