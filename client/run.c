@@ -120,7 +120,7 @@ static void start_recheck(struct run *run, uint64_t now_ns)
 	uint8_t key[SUBJECT_ROW_KEY_MAX];
 	struct operation_spec spec;
 
-	if (operation_takes_recheck(&run->operation, now_ns, &spec, key))
+	while (operation_takes_recheck(&run->operation, now_ns, &spec, key))
 		dom_call_free(shard_request_start(run->call, &spec));
 }
 

@@ -77,6 +77,18 @@ bool txn_items_valid(struct bytes items)
 	return !unpacker.bad && count >= 1 && count <= TXN_ITEMS_MAX;
 }
 
+/* A last byte names the one flag that is set, if any is. */
+static void prepare_tail_codec(struct codec codec, struct txn_step *step)
+{
+	enum { UNDER_LOCK = 1, CREATES_SUBJECT };
+	uint8_t flag = step->under_lock ? UNDER_LOCK : step->creates_subject ? CREATES_SUBJECT : 0;
+
+	if (CODEC_TAIL(codec, flag != 0))
+		codec_enum(codec, &flag, UNDER_LOCK, CREATES_SUBJECT);
+	CODEC_SET(codec, step->under_lock, flag == UNDER_LOCK);
+	CODEC_SET(codec, step->creates_subject, flag == CREATES_SUBJECT);
+}
+
 static void step_codec(struct codec codec, struct txn_step *step)
 {
 	CODEC_CLEAR(codec, step);
@@ -96,7 +108,7 @@ static void step_codec(struct codec codec, struct txn_step *step)
 		codec_u64(codec, &step->first_us);
 		codec_bytes(codec, &step->list, (size_t)TXN_SHARDS_MAX * TXN_PARTICIPANT_SIZE);
 		CODEC_CHECK(codec, participants_valid(step->list, step->piece));
-		codec_tail_flag(codec, &step->under_lock);
+		prepare_tail_codec(codec, step);
 	} else if (step->kind == TXN_STEP_LOCK) {
 		codec_u64(codec, &step->start_us);
 	} else if (step->kind == TXN_STEP_COMMIT) {

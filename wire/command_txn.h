@@ -66,6 +66,9 @@ struct txn_step {
 	/* PREPARE without writes (level 5): it checks what was read under a LOCK, and passes the writers behind that.
 	 */
 	bool under_lock;
+	/* PREPARE, level 5: every other piece is prepared, and one of them writes the entry of this piece's subject.
+	 * The subject's marker is therefore claimed only if this piece is prepared. */
+	bool creates_subject;
 };
 
 void txn_step_encode(const struct txn_step *step, struct packer *packer);

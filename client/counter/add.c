@@ -33,7 +33,12 @@ static void add_finished(
 	const bool refused = action->status == STATUS_CONFLICT;
 
 	single_note_reply(call, action, reply, node);
-	if (!action->answered || (action->status != STATUS_OK && !refused)) {
+	if (refused && !action->answered) { /* The subject has no home, so the counter is absent. */
+		const bool kept = call_set_value(call, bytes_text("0"), 0);
+
+		assert(kept);
+		call_end(call, STATUS_OUT_OF_BOUNDS, addition_out_of_bounds);
+	} else if (!action->answered || (action->status != STATUS_OK && !refused)) {
 		call_end(call, action->status, run->operation.text);
 	} else if (refused && reply->row_count == 0) {
 		call_end(call, STATUS_INVALID, addition_not_integer);

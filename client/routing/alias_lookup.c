@@ -26,6 +26,22 @@ void alias_lookup_init(struct alias_lookup *lookup, struct bytes alias)
 {
 	assert(alias.size >= 1 && alias.size <= ALIAS_SIZE_MAX);
 	lookup->alias = bytes_of(memcpy(lookup->alias_bytes, alias.data, alias.size), alias.size);
+	lookup->phase = LOOKUP_REFUSING_HINTS;
+}
+
+void alias_lookup_init_claimed(struct alias_lookup *lookup, const struct alias_claim *claim)
+{
+	const struct bytes name = claim->subject;
+
+	assert(name.size >= 1 && name.size <= KEY_SIZE_MAX);
+	alias_lookup_init(lookup, claim->alias);
+	lookup->phase = LOOKUP_CONFIRMING;
+	lookup->subject = bytes_of(memcpy(lookup->subject_bytes, name.data, name.size), name.size);
+	lookup->hint_epoch = claim->map_epoch;
+	lookup->hint = (struct alias_entry){ .subject = claim->subject_hash,
+		.home = claim->home,
+		.claimed = claim->version,
+		.sealed = alias_seal(claim->alias, name, lookup->sealed_bytes) };
 }
 
 static void accept_hints(struct alias_lookup *lookup, struct operation_spec *next)
@@ -33,15 +49,6 @@ static void accept_hints(struct alias_lookup *lookup, struct operation_spec *nex
 	lookup->phase = LOOKUP_ACCEPTING_HINTS;
 	*next = lookup->index_read;
 	next->limit = ALIAS_GET_ACCEPTS_HINT;
-}
-
-void alias_lookup_begin(struct alias_lookup *lookup, const struct cluster_map *map, struct operation_spec *spec)
-{
-	assert(spec->operation == OPERATION_ALIAS_GET && spec->limit == 0);
-	lookup->index_read = *spec;
-	lookup->phase = LOOKUP_REFUSING_HINTS;
-	if (map_feature(map, FEATURE_ALIAS_HINTS))
-		accept_hints(lookup, spec);
 }
 
 struct bytes alias_entry_subject(const struct cluster_map *map, struct bytes index_key, struct bytes alias,
@@ -85,6 +92,17 @@ static struct operation_spec list_aliases(const struct alias_lookup *lookup, uin
 		.written_for = asked->written_for,
 		.deadline_ns = now_ns + (share_ns < HOME_TURN_NS ? share_ns : HOME_TURN_NS),
 		.trace = asked->trace };
+}
+
+void alias_lookup_begin(
+	struct alias_lookup *lookup, const struct cluster_map *map, struct operation_spec *spec, uint64_t now_ns)
+{
+	assert(spec->operation == OPERATION_ALIAS_GET && spec->limit == 0);
+	lookup->index_read = *spec;
+	if (lookup->phase == LOOKUP_CONFIRMING)
+		*spec = list_aliases(lookup, now_ns);
+	else if (map_feature(map, FEATURE_ALIAS_HINTS))
+		accept_hints(lookup, spec);
 }
 
 static void refuse_hints(

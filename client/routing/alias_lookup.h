@@ -29,10 +29,23 @@ struct alias_lookup {
 	uint8_t entry_bytes[ALIAS_ENTRY_SIZE_MAX];
 };
 
+/* A claim that this client has committed. The bytes are borrowed. */
+struct alias_claim {
+	struct bytes alias, subject;
+	uint64_t subject_hash; /* Its low half. */
+	uint64_t home;	       /* Policy ID. */
+	uint64_t version;      /* Of the commit. */
+	uint64_t map_epoch;    /* The client had this map before the claim began. */
+};
+
 /* The memory need not be zeroed. Copies the alias. */
 void alias_lookup_init(struct alias_lookup *lookup, struct bytes alias);
+/* Instead of that, with FEATURE_ALIAS_HINTS: the claim is the lookup's first hint, so it begins at the subject's home.
+ */
+void alias_lookup_init_claimed(struct alias_lookup *lookup, const struct alias_claim *claim);
 /* Turns an OPERATION_ALIAS_GET into the lookup's first operation. What it borrows must last as long as the lookup. */
-void alias_lookup_begin(struct alias_lookup *lookup, const struct cluster_map *map, struct operation_spec *spec);
+void alias_lookup_begin(
+	struct alias_lookup *lookup, const struct cluster_map *map, struct operation_spec *spec, uint64_t now_ns);
 /* An operation has finished. True: start *next. False: the lookup has ended with *finished and, if that is answered,
  * *reply, which then look like the result of an ordinary OPERATION_ALIAS_GET. */
 bool alias_lookup_continues(struct alias_lookup *lookup, const struct operation_machine *operation,

@@ -53,7 +53,7 @@ enum subject_task {
 	SUBJECT_TASK_WAIT_FORMER,
 	SUBJECT_TASK_MOVE,  /* SUBJECT_JOB, with `home`. */
 	SUBJECT_TASK_ERASE, /* SUBJECT_JOB */
-	/* GET of the marker `key`, only to learn whether the owned home `policy` answers again. */
+	/* GET of the marker `key` in the owned home `policy`, whose answer is for the client's other operations. */
 	SUBJECT_TASK_RECHECK,
 };
 
@@ -86,6 +86,9 @@ struct operation_spec {
 	const char *guard;		 /* policy that the caller expects, or NULL; borrowed until DONE */
 	const struct place *written_for; /* that write_from must allow too, or NULL; likewise */
 	const char *home;		 /* Policy for a subject that has no home, or NULL. Borrowed until DONE. */
+	/* With `pinned`: the PREPARE creates its subject in `shard` with this id, which the directory has only prepared
+	 * so far. It finishes with STALE_MAP if that home cannot take the claim. 0 in any other request. */
+	uint64_t new_subject_id;
 	uint64_t deadline_ns;
 	uint64_t resend_margin_ns; /* A write that nodes keep refusing is not resent this close to the deadline. */
 	/* With `policy` 0, SCAN and CHANGES go to the home of the one subject under their prefix. Other operations name
@@ -136,7 +139,7 @@ struct subject_result {
 };
 struct subject_flow {
 	struct subject_result result; /* Of a finished task. */
-	struct bytes conflict_key;    /* The key that a transaction expected in a subject without a home. */
+	struct bytes conflict_key;    /* The key whose expectation or addition failed in a subject without a home. */
 	struct subject subject;	      /* In the map of `map_epoch`. */
 	struct hash128 cache_key;
 	uint64_t map_epoch;
@@ -155,12 +158,12 @@ struct subject_flow {
 	uint64_t renewed_version, claim_floor;
 	uint64_t request_start_us; /* The start time of the caller's write, kept while other steps use their own. */
 	uint64_t visited;	   /* The policy that a probe or job read addresses. */
-	uint64_t recheck;	   /* A silent owned home that is due to be asked in the background, or 0. */
 	uint64_t checked_policy;   /* The policy whose rules were checked last. */
 	uint64_t stall_ns;	   /* If the step has not succeeded by then, the home is searched for in another way. */
 	uint32_t unvisited;	   /* Bit i: among[i] is still to be asked. */
 	uint32_t waited;	   /* Bit i: a wait has asked among[i] for its job row. */
 	uint32_t owned_asked;	   /* Bit i: among[i] has been asked on behalf of `candidate`. */
+	uint32_t rechecks;	   /* Bit i: among[i] is due to be asked in the background. */
 	uint32_t polls, steps;	   /* Steps with a delay, and those without one since. */
 	uint32_t entry_writes, renewals, searches;
 	uint8_t resume;		  /* The step that the probes interrupted. */
@@ -172,6 +175,9 @@ struct subject_flow {
 	bool task_sent;		  /* The task's write may have been applied. */
 	bool lost_directory;	  /* The directory's policy refuses this client. */
 	bool owned_skipped;	  /* An owned home was passed over, so what it caches is `unchecked`. */
+	bool candidate_open;	  /* The caller's own home, `candidate`, has shown the subject's open marker. */
+	bool waits_for_owned;	  /* A home has contradicted a candidate, so a read waits like a write. */
+	bool addition_refused;	  /* `conflict_key` is that of an addition. */
 	bool jobs_hidden;	  /* A policy refused to show its job row. */
 	/* The rest is not zeroed. */
 	struct operation_spec asked; /* The caller's. */
@@ -261,7 +267,8 @@ enum status operation_check_place(
 bool operation_may_have_been_proposed(const struct operation_machine *operation);
 /* If the operation were abandoned now, the caller's write might still be applied. */
 bool operation_in_doubt(const struct operation_machine *operation);
-/* Call it after each event. True: run *spec as a separate operation, and ignore its result. It borrows `key`. */
+/* Call it after each event, until false. True: run *spec as a separate operation, and ignore its result. It borrows
+ * `key`. */
 bool operation_takes_recheck(struct operation_machine *operation, uint64_t now_ns, struct operation_spec *spec,
 	uint8_t key[SUBJECT_ROW_KEY_MAX]) MUST;
 void operation_check(const struct operation_machine *operation); /* asserts every invariant */

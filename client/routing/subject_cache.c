@@ -4,6 +4,8 @@
 void subject_cache_init(struct subject_cache *cache, void *memory, uint32_t count)
 {
 	hash_slots_init(&cache->table, memory, count, sizeof(struct subject_slot));
+	hash_slots_init(&cache->checks, (uint8_t *)memory + HASH_SLOTS_SIZE(count, sizeof(struct subject_slot)),
+		SUBJECT_CHECKS(count), sizeof(struct owned_check));
 }
 
 struct subject_slot *subject_cache_find(struct subject_cache *cache, struct hash128 hash)

@@ -21,13 +21,29 @@ struct subject_slot {
 
 _Static_assert(sizeof(struct subject_slot) == 64, "an aligned slot fills one cache line");
 
-struct subject_cache {
-	struct hash_slots table;
+/* What the owned homes have answered in the background, since a subject was first looked for in one other home. The
+ * bits are positions in the binding's `among`. */
+struct owned_check {
+	struct hash_slot head;
+	uint64_t home, id; /* The place that is being checked. */
+	uint64_t began_ns; /* Answers to earlier questions do not count. */
+	uint64_t asked_ns; /* When the latest question was started. */
+	uint32_t asking;   /* Homes whose question is open. */
+	uint32_t denied;   /* Homes that have said that they do not hold the subject. */
+	bool contradicted; /* One has said that it does. */
 };
 
-#define SUBJECT_CACHE_SIZE(count) HASH_SLOTS_SIZE(count, sizeof(struct subject_slot))
+struct subject_cache {
+	struct hash_slots table;
+	struct hash_slots checks; /* Of struct owned_check. An eviction only repeats questions. */
+};
 
-/* `memory` has SUBJECT_CACHE_SIZE(count) bytes. `count` is a power of two. */
+#define SUBJECT_CHECKS(count) ((count) < 4096 ? (count) : 4096)
+#define SUBJECT_CACHE_SIZE(count)                                                                                      \
+	(HASH_SLOTS_SIZE(count, sizeof(struct subject_slot)) +                                                         \
+		HASH_SLOTS_SIZE(SUBJECT_CHECKS(count), sizeof(struct owned_check)))
+
+/* `memory` has SUBJECT_CACHE_SIZE(count) bytes. `count` is a power of two above 1. */
 void subject_cache_init(struct subject_cache *cache, void *memory, uint32_t count);
 /* The subject's slot, or NULL. It is valid until the next call on the cache. */
 struct subject_slot *subject_cache_find(struct subject_cache *cache, struct hash128 hash);

@@ -10,6 +10,7 @@
 #include "client/routing/stall.h"
 #include "policy/map/awaited.h"
 #include "policy/map/reach.h"
+#include "wire/command_add.h"
 #include "wire/command_kind.h"
 #include "wire/large.h"
 
@@ -58,7 +59,7 @@ static enum status read_binding(struct operation_machine *operation)
 	const uint64_t homes = hash64(bytes_of(binding->among, binding->among_count * sizeof(*binding->among)));
 
 	if (homes != flow->homes_digest) { /* These bits are positions in `among`. */
-		flow->owned_asked = flow->waited = 0;
+		flow->owned_asked = flow->rechecks = flow->waited = 0;
 		flow->unvisited = flow->unvisited != 0 ? UINT32_MAX : 0;
 	}
 	flow->homes_digest = homes;
@@ -104,7 +105,7 @@ static bool follow_map(struct operation_machine *operation, struct subject_next 
 
 /* SO6: what an operation caches after it has skipped an owned home only replaces the read of the directory. SO3 applies
  * to it again. */
-static void remember(struct operation_machine *operation, const struct subject_place *place)
+void subject_remember(struct operation_machine *operation, const struct subject_place *place)
 {
 	struct subject_slot *slot = subject_cached(operation, true);
 	const bool unchecked = operation->subject.owned_skipped; /* SO6 */
@@ -159,32 +160,47 @@ static struct subject_next ask_owned_homes(struct operation_machine *operation, 
 {
 	struct subject_flow *flow = &operation->subject;
 
-	for (uint64_t owned; (owned = subject_next_owned_home(operation, flow->candidate.home)) != 0;) {
-		/* These tasks send no key, and a wait must see the source of a move. They only leave the cache alone.
-		 */
-		if (subject_task_inspects(operation))
-			return adopt(operation, flow->candidate, flow->candidate_confirmed, now_ns);
-		flow->visited = owned;
-		if (!subject_skips_owned_unasked(operation, now_ns))
-			return subject_step(operation, STEP_ASK_OWNED, 0, now_ns);
-		flow->owned_skipped = true;
-	}
-	remember(operation, &flow->candidate);
+	/* These tasks send no key, and a wait must see the source of a move. They only leave the cache alone. */
+	if (subject_task_inspects(operation) && subject_owned_left(operation) != 0)
+		return adopt(operation, flow->candidate, flow->candidate_confirmed, now_ns);
+	const enum subject_step step = subject_next_owned_step(operation, now_ns);
+
+	if (step != STEP_REQUEST)
+		return subject_step(operation, step, step == STEP_AWAIT_OWNED ? FOLLOW_MS : 0, now_ns);
+	if (flow->candidate.id != flow->asked.new_subject_id) /* C8: no other request may claim that id. */
+		subject_remember(operation, &flow->candidate);
 	return adopt(operation, flow->candidate, flow->candidate_confirmed, now_ns);
 }
 
 static struct subject_next owned_home_is_silent(struct operation_machine *operation, uint64_t now_ns)
 {
-	subject_note_owned(operation, false, now_ns);
-	if (operation->subject.asked.task == SUBJECT_TASK_RECHECK)
+	if (operation->subject.asked.task == SUBJECT_TASK_RECHECK) {
+		subject_note_recheck(operation, false, NULL, now_ns);
 		return end(operation, STATUS_OK, "");
+	}
+	subject_note_owned(operation, false, now_ns);
 	operation->subject.owned_skipped = true;
 	operation->refused = STATUS_OK;
 	return ask_owned_homes(operation, now_ns);
 }
 
+/* `reply` is NULL if the caller's own home refuses the question or is silent. */
+static struct subject_next own_home_answered(
+	struct operation_machine *operation, const struct message_reply *reply, uint64_t now_ns)
+{
+	struct subject_flow *flow = &operation->subject;
+	struct subject_marker marker;
+
+	flow->candidate_open = reply != NULL && reply->status == STATUS_OK &&
+			       subject_marker_decode(reply->rows[0].value, &marker) == STATUS_OK &&
+			       marker.state == SUBJECT_OPEN && marker.id == flow->candidate.id;
+	flow->waits_for_owned |= !flow->candidate_open;
+	operation->refused = STATUS_OK;
+	return ask_owned_homes(operation, now_ns);
+}
+
 /* SO3: a home is cached or sent a key only after every other owned home has said, in a strong read, that the subject is
- * not OPEN or FROZEN there. SO5 is the exception. */
+ * not OPEN or FROZEN there. SO5 and SO7 are the exceptions. */
 static struct subject_next go_to(
 	struct operation_machine *operation, struct subject_place place, bool confirmed, uint64_t now_ns)
 {
@@ -194,6 +210,7 @@ static struct subject_next go_to(
 		(slot && !slot->place.unchecked && slot->place.home == place.home && slot->place.id == place.id) ||
 		(!subject_task_inspects(operation) && flow->place.home == place.home && flow->place.id == place.id);
 
+	flow->candidate_open = false;
 	flow->candidate = place;
 	flow->candidate_confirmed = confirmed;
 	flow->owned_asked = checked ? UINT32_MAX : 0;
@@ -206,17 +223,19 @@ static struct subject_next owned_home_answered(
 	struct subject_flow *flow = &operation->subject;
 	struct subject_marker marker = { 0 };
 
-	subject_note_owned(operation, true, now_ns);
-	if (flow->asked.task == SUBJECT_TASK_RECHECK)
-		return end(operation, STATUS_OK, "");
 	if (reply->status == STATUS_OK && subject_marker_decode(reply->rows[0].value, &marker) != STATUS_OK)
 		return end(operation, STATUS_INVALID, "cannot decode the subject's marker; upgrade the client");
-	if (marker.state == SUBJECT_OPEN || marker.state == SUBJECT_FROZEN) {
-		/* Another owned home may contradict this one, so all are asked again. */
-		flow->candidate = (struct subject_place){
-			.home = flow->visited, .id = marker.id, .generation = marker.generation
-		};
-		flow->candidate_confirmed = true;
+	const bool holds = marker.state == SUBJECT_OPEN || marker.state == SUBJECT_FROZEN;
+	const struct subject_place place = { .home = flow->visited, .id = marker.id, .generation = marker.generation };
+
+	if (flow->asked.task == SUBJECT_TASK_RECHECK) {
+		subject_note_recheck(operation, true, holds ? &place : NULL, now_ns);
+		return end(operation, STATUS_OK, "");
+	}
+	subject_note_owned(operation, true, now_ns);
+	if (holds) { /* Another owned home may contradict this one, so all are asked again. */
+		flow->candidate = place;
+		flow->candidate_confirmed = flow->waits_for_owned = true;
 		flow->owned_asked = 0;
 	}
 	return ask_owned_homes(operation, now_ns);
@@ -283,6 +302,32 @@ static bool result_without_keys(struct subject_flow *flow, enum status *status)
 	return !puts;
 }
 
+static bool is_refused_at_zero(struct bytes encoded)
+{
+	struct addition addition;
+	int64_t counter = 0;
+
+	return addition_decode(encoded, &addition) && !addition_apply(&addition, &counter);
+}
+
+/* Whether the request has an addition whose bounds refuse it on an absent counter. */
+static bool adds_out_of_bounds(struct subject_flow *flow)
+{
+	struct unpacker parts;
+	struct txn_part part;
+
+	if (flow->asked.operation != OPERATION_TXN)
+		return flow->asked.operation == OPERATION_ADD && is_refused_at_zero(flow->asked.value);
+	for (unpack_init(&parts, flow->asked.value); txn_part_next(&parts, &part);) {
+		if (part.kind == TXN_ADD && is_refused_at_zero(part.value)) {
+			flow->conflict_key = part.key;
+			flow->addition_refused = true;
+			return true;
+		}
+	}
+	return false;
+}
+
 static struct subject_next task_without_subject(struct operation_machine *operation, bool being_erased)
 {
 	struct subject_flow *flow = &operation->subject;
@@ -339,12 +384,13 @@ static struct subject_next no_subject(
 	struct subject_flow *flow = &operation->subject;
 	enum status status = STATUS_NOT_FOUND;
 	const bool stores = flow->asked.task == SUBJECT_TASK_NONE && !result_without_keys(flow, &status);
+	const bool out_of_bounds = stores && adds_out_of_bounds(flow);
 	const char *awaited =
 		being_erased ? NULL : awaited_home(operation, stores || flow->asked.task == SUBJECT_TASK_SET);
 
 	flow->confirmed = strong;
 	if (!strong) { /* The compare-and-set is its own confirmation. */
-		if (stores && awaited == NULL && flow->wanted != 0 &&
+		if (stores && !out_of_bounds && awaited == NULL && flow->wanted != 0 &&
 			subject_check_home(operation, flow->wanted) == STATUS_OK)
 			return write_entry(operation, STEP_CREATE, now_ns);
 		return subject_step(operation, STEP_CONFIRM, 0, now_ns);
@@ -370,13 +416,14 @@ static struct subject_next no_subject(
 	if (being_erased)
 		return subject_poll(operation, STEP_CONFIRM, erasing, now_ns);
 	status = subject_check_home(operation, flow->wanted);
+	if (status == STATUS_OK && out_of_bounds)
+		return end(operation, STATUS_CONFLICT, "");
 	return status == STATUS_OK ? write_entry(operation, STEP_CREATE, now_ns) : end_as_told(status);
 }
 
 /* --- searching the homes ------------------------------------------------------------------------------------ */
 
-/* To the nearest replica of the subject's shard in that policy; UINT32_MAX if all of them are down. */
-static uint32_t distance_us(struct operation_machine *operation, uint64_t policy, uint64_t now_ns)
+uint32_t subject_distance_us(struct operation_machine *operation, uint64_t policy, uint64_t now_ns)
 {
 	const struct map_shard *shard =
 		router_shard_at(router_map(operation->router), policy, operation->subject.subject.hash.low);
@@ -402,7 +449,7 @@ static struct subject_next probe_next(struct operation_machine *operation, uint6
 		if (!(flow->unvisited >> i & 1) ||
 			router_may_access(operation->router, binding->among[i], false, why) != STATUS_OK)
 			continue;
-		const uint32_t us = distance_us(operation, binding->among[i], now_ns);
+		const uint32_t us = subject_distance_us(operation, binding->among[i], now_ns);
 		if (us < nearest_us) {
 			nearest_us = us;
 			nearest = i;
@@ -538,6 +585,8 @@ struct subject_next subject_answered(
 		return probed(operation, reply, now_ns);
 	if (operation->step == STEP_ASK_OWNED)
 		return owned_home_answered(operation, reply, now_ns);
+	if (operation->step == STEP_ASK_OWN)
+		return own_home_answered(operation, reply, now_ns);
 	if (operation->step == STEP_JOB)
 		return subject_task_job(operation, reply, now_ns);
 	if (operation->spec.operation == OPERATION_GET)
@@ -670,6 +719,8 @@ struct subject_next subject_refused(
 	flow->refused_version = reply->version;
 	subject_note_task(operation);
 	bind_or_release(operation, &marker, retry);
+	if (flow->bound.home == 0 && flow->asked.new_subject_id != 0)
+		return end(operation, STATUS_STALE_MAP, "");
 	if (flow->bound.home != 0 && !retry)
 		return subject_step(operation, STEP_REQUEST, 0, now_ns);
 	return follow_marker(operation, &marker, now_ns);
@@ -686,6 +737,8 @@ struct subject_next subject_failed(struct operation_machine *operation, enum sta
 		return next;
 	if (operation->step == STEP_PROBE)
 		return probe_next(operation, now_ns);
+	if (operation->step == STEP_ASK_OWN)
+		return own_home_answered(operation, NULL, now_ns);
 	if (operation->step == STEP_ASK_OWNED) /* A node rechecks only read access if its map changes meanwhile. */
 		return status == STATUS_RESIDENCY_REFUSED && flow->polls < REFUSED_ASKS_MAX
 			       ? subject_poll(operation, STEP_ASK_OWNED, moving, now_ns)
@@ -726,6 +779,8 @@ static struct subject_next stalled(struct operation_machine *operation, uint64_t
 		return probe_next(operation, now_ns);
 	if (operation->step == STEP_ASK_OWNED)
 		return owned_home_is_silent(operation, now_ns);
+	if (operation->step == STEP_ASK_OWN)
+		return own_home_answered(operation, NULL, now_ns);
 	if (operation->step == STEP_JOB)
 		return subject_task_job(operation, NULL, now_ns);
 	if (operation->step != STEP_REQUEST)
@@ -742,7 +797,8 @@ static bool owned_home_has_stalled(struct operation_machine *operation, uint64_t
 			    operation->locked >= router_candidates(operation->router, operation->target.shard,
 							 OPERATION_GET, false, now_ns, nodes);
 
-	return locked || now_ns >= flow->stall_ns || distance_us(operation, flow->visited, now_ns) == UINT32_MAX;
+	return locked || now_ns >= flow->stall_ns ||
+	       subject_distance_us(operation, flow->visited, now_ns) == UINT32_MAX;
 }
 
 /* A replica of the directory has just answered that it is locked or knows no leader. */
@@ -760,13 +816,13 @@ static bool has_stalled(struct operation_machine *operation, uint64_t now_ns)
 	struct subject_flow *flow = &operation->subject;
 
 	if (operation->step == STEP_LOOKUP && flow->searches == 0 &&
-		distance_us(operation, flow->subject.binding->directory, now_ns) == UINT32_MAX)
+		subject_distance_us(operation, flow->subject.binding->directory, now_ns) == UINT32_MAX)
 		return true;
 	if (flow->searches == 0 && directory_is_unavailable(operation))
 		return true;
 	/* Once a write has been sent to a silent home, it can go nowhere else. */
 	if (operation->step == STEP_REQUEST && operation->attempt_last == 0 && flow->searches == 0 && is_write(flow) &&
-		distance_us(operation, flow->place.home, now_ns) == UINT32_MAX)
+		subject_distance_us(operation, flow->place.home, now_ns) == UINT32_MAX)
 		return true;
 	/* Before a stalled home has the request refused, make sure that the subject still lives there. */
 	if (operation->step == STEP_REQUEST && flow->searches == 0 && operation->open_count == 0 &&
@@ -775,6 +831,8 @@ static bool has_stalled(struct operation_machine *operation, uint64_t now_ns)
 	if (operation->step == STEP_ASK_OWNED)
 		return owned_home_has_stalled(operation, now_ns) &&
 		       (flow->asked.task == SUBJECT_TASK_RECHECK || subject_may_skip_owned(operation));
+	if (operation->step == STEP_ASK_OWN)
+		return owned_home_has_stalled(operation, now_ns);
 	if (now_ns < flow->stall_ns)
 		return false;
 	if (operation->step == STEP_JOB)
@@ -790,11 +848,28 @@ bool subject_interrupts(struct operation_machine *operation, uint64_t now_ns, st
 		return true;
 	if (operation->step == STEP_FOLLOW)
 		*next = follow(operation, now_ns);
+	else if (operation->step == STEP_AWAIT_OWNED)
+		*next = ask_owned_homes(operation, now_ns);
 	else if (has_stalled(operation, now_ns))
 		*next = stalled(operation, now_ns);
 	else
 		return false;
 	return true;
+}
+
+/* The entry is still locked by the caller's transaction, so a read of it would wait. */
+static struct subject_next create_at_home(struct operation_machine *operation, uint64_t now_ns)
+{
+	const struct operation_spec *asked = &operation->subject.asked;
+	const struct map_shard *shard = map_shard_find(router_map(operation->router), asked->shard);
+	const uint64_t id = asked->new_subject_id;
+
+	assert(asked->pinned && asked->txn_step.size > 0);
+	if (shard == NULL)
+		return end(operation, STATUS_STALE_MAP, "");
+	return go_to(operation,
+		(struct subject_place){ .home = shard->policy, .id = id, .entry_version = id, .generation = 1 }, true,
+		now_ns);
 }
 
 struct subject_next subject_begin(struct operation_machine *operation, uint64_t now_ns)
@@ -812,6 +887,8 @@ struct subject_next subject_begin(struct operation_machine *operation, uint64_t 
 		flow->visited = flow->asked.policy;
 		return subject_step(operation, STEP_ASK_OWNED, 0, now_ns);
 	}
+	if (flow->asked.new_subject_id != 0)
+		return create_at_home(operation, now_ns);
 	const struct subject_slot *slot = subject_cached(operation, false);
 	if (subject_task_waits(flow) && flow->asked.home) /* It needs no entry to know where to wait. */
 		return subject_task_located(operation, now_ns);

@@ -214,7 +214,7 @@ static bool reads_nearest(const struct operation_spec *spec)
 	return spec->level == READ_NEAREST && !operation_is_write(spec->operation);
 }
 
-static uint64_t stall_ns(const struct subject_flow *flow, uint64_t now_ns)
+uint64_t subject_stall_ns(const struct subject_flow *flow, uint64_t now_ns)
 {
 	const unsigned doublings = flow->searches < STALL_DOUBLINGS_MAX ? flow->searches : STALL_DOUBLINGS_MAX;
 	const uint64_t usual_ns = STALL_MS * MS_NS << doublings;
@@ -235,7 +235,7 @@ struct subject_next subject_step(
 		spec_request(operation);
 	else if (writes_entry(step))
 		spec_entry_write(operation, step == STEP_CREATE, now_ns);
-	else if (step == STEP_PROBE)
+	else if (step == STEP_PROBE || step == STEP_ASK_OWN)
 		spec_row(operation, SUBJECT_ROW_MARKER, reads_nearest(&flow->asked) ? READ_NEAREST : READ_STRONG);
 	else if (step == STEP_ASK_OWNED)
 		spec_row(operation, SUBJECT_ROW_MARKER, READ_STRONG);
@@ -245,7 +245,7 @@ struct subject_next subject_step(
 		spec_row(operation, SUBJECT_ROW_ENTRY, step == STEP_CONFIRM ? READ_STRONG : READ_NEAREST);
 	if (delay_ms == 0 && ++flow->steps > STEPS_WITHOUT_DELAY)
 		delay_ms = POLL_MS_FIRST;
-	flow->stall_ns = now_ns + delay_ms * MS_NS + stall_ns(flow, now_ns);
+	flow->stall_ns = now_ns + delay_ms * MS_NS + subject_stall_ns(flow, now_ns);
 	return (struct subject_next){ .delay_ms = delay_ms };
 }
 
@@ -301,6 +301,9 @@ enum status subject_resolve(struct operation_machine *operation, struct router_t
 	assert(flow->map_epoch == router_epoch(operation->router));
 	if (operation->step == STEP_REQUEST) {
 		policy = flow->place.home;
+		status = subject_check_home(operation, policy);
+	} else if (operation->step == STEP_ASK_OWN) {
+		policy = flow->visited;
 		status = subject_check_home(operation, policy);
 	} else if (operation->step == STEP_ASK_OWNED) {
 		flow->checked_policy = policy = flow->visited;
@@ -371,10 +374,10 @@ static void blame_directory(struct operation_machine *operation, enum status sta
 				(status == STATUS_TIMED_OUT && flow->polls == 0);
 
 	if (!unanswered || operation->step == STEP_REQUEST || operation->step == STEP_JOB ||
-		flow->resume == STEP_REQUEST || flow->map_epoch != router_epoch(operation->router) ||
-		awaited_home_is_cause(operation->text))
+		operation->step == STEP_ASK_OWN || flow->resume == STEP_REQUEST ||
+		flow->map_epoch != router_epoch(operation->router) || awaited_home_is_cause(operation->text))
 		return;
-	if (operation->step == STEP_ASK_OWNED) {
+	if (operation->step == STEP_ASK_OWNED || operation->step == STEP_AWAIT_OWNED) {
 		subject_end(operation, status,
 			(const char *[]){ "policy ", subject_policy_name(operation, flow->visited),
 				" has owners and must confirm that it is not the subject's home, but did not answer; "
@@ -395,6 +398,10 @@ void subject_finish(struct operation_machine *operation, enum status status, boo
 	/* The usual end. It needs nothing of the flow, which has probably left the processor's cache by now. */
 	if (answered && status == STATUS_OK && operation->step == STEP_REQUEST &&
 		operation->spec.task == SUBJECT_TASK_NONE) {
+		if (operation->spec.new_subject_id != 0) { /* The subject now exists, and needs no further claim. */
+			flow->place.entry_version = 0;
+			subject_remember(operation, &flow->place);
+		}
 		operation->open_count = 0;
 		operation->maybe_proposed = false;
 		return;
@@ -405,6 +412,8 @@ void subject_finish(struct operation_machine *operation, enum status status, boo
 		if (slot && !flow->superseded)
 			slot->place.home = 0;
 	}
+	if (flow->asked.task == SUBJECT_TASK_RECHECK)
+		subject_recheck_finished(operation);
 	if (answered && flow->asked.task != SUBJECT_TASK_NONE)
 		report_job(flow, status);
 	blame_directory(operation, status);

@@ -103,7 +103,7 @@ static void hinted_start(struct dom_call *call)
 
 	if (!single_prepare(call, now_ns, &spec))
 		return;
-	alias_lookup_begin(call->state, router_map(call->client->router), &spec);
+	alias_lookup_begin(call->state, router_map(call->client->router), &spec, now_ns);
 	run_start(&call->run, &spec, now_ns);
 }
 
@@ -146,18 +146,47 @@ static void accept_hint(struct dom_call *lookup, struct bytes alias)
 		call_refuse(lookup, DOM_NO_MEMORY, NULL);
 }
 
+static struct dom_call *lookup_in(const struct dom_call *call, const struct map_binding *binding, struct hash128 token)
+{
+	uint8_t key[SUBJECT_ROW_KEY_MAX];
+	struct dom_call *lookup = child_of(call, OPERATION_ALIAS_GET, alias_index_key(binding, token, key), none, none);
+
+	if (lookup == NULL)
+		return NULL;
+	lookup->directory = binding->directory;
+	if (!operation_is_write(call->operation)) /* A delete needs the directory's quorum anyway. */
+		accept_hint(lookup, call->key);
+	return lookup;
+}
+
+/* The index row of a claim stays locked until its COMMIT has crossed the directory. Meanwhile the claimant knows the
+ * subject, and its home can confirm that sooner. Returns the subject's binding, or NULL if there is no such claim. */
+static const struct map_binding *find_own_claim(const struct dom_call *call, struct alias_claim *claim)
+{
+	const struct cluster_map *map = router_map(call->client->router);
+	struct subject subject;
+
+	if (operation_is_write(call->operation) || !map_feature(map, FEATURE_ALIAS_HINTS) ||
+		!coordination_find_claim(call, call->key, claim) ||
+		subject_of_key(map, claim->subject, &subject) != SUBJECT_KEY_USER)
+		return NULL;
+	return subject.binding;
+}
+
+/* The directories are asked even beside an own claim, so that they count and log every lookup. */
 static void start_lookups(struct dom_call *call)
 {
 	const struct cluster_map *map = router_map(call->client->router);
 	const struct hash128 token = alias_token(map, alias_digest(call->key));
-	uint8_t key[SUBJECT_ROW_KEY_MAX];
 	const struct map_binding *binding = alias_next_binding(map, NULL);
+	struct alias_claim claim;
+	const struct map_binding *claimed_in = find_own_claim(call, &claim);
 	uint32_t count = 1;
 
 	assert(binding != NULL);
 	while ((binding = alias_next_binding(map, binding)) != NULL)
 		count++;
-	struct dom_call **lookups = calloc(count, sizeof(*lookups));
+	struct dom_call **lookups = calloc(count + 1, sizeof(*lookups));
 
 	if (lookups == NULL) {
 		call_end(call, STATUS_NO_MEMORY, NULL);
@@ -167,12 +196,13 @@ static void start_lookups(struct dom_call *call)
 	/* Submitting a call may replace the map, so all are made first. */
 	for (uint32_t i = 0; i < count; i++) {
 		binding = alias_next_binding(map, binding);
-		lookups[i] = child_of(call, OPERATION_ALIAS_GET, alias_index_key(binding, token, key), none, none);
-		if (lookups[i] == NULL)
-			continue;
-		lookups[i]->directory = binding->directory;
-		if (!operation_is_write(call->operation)) /* A delete needs the directory's quorum anyway. */
-			accept_hint(lookups[i], call->key);
+		lookups[i] = lookup_in(call, binding, token);
+	}
+	if (claimed_in != NULL) {
+		struct dom_call *own = lookups[count++] = lookup_in(call, claimed_in, token);
+
+		if (own != NULL && own->kind == &hinted_kind && own->state != NULL)
+			alias_lookup_init_claimed(own->state, &claim);
 	}
 	composite_start_group(call, lookups, count);
 }

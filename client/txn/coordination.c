@@ -8,9 +8,11 @@
 #include "base/clock.h"
 #include "base/number.h"
 #include "base/random.h"
+#include "client/routing/alias_lookup.h"
 #include "client/routing/txn/coordinator.h"
 
 enum { FLUSH_S = 2 }; /* After this time the shards resolve the pieces themselves. */
+enum { CLAIMANTS = 1024 };
 
 struct piece_run {
 	struct run run;
@@ -29,6 +31,50 @@ struct coordination {
 	bool stepping;
 	uint64_t memory[];
 };
+
+/* The client's `services.txn`. */
+struct txn_service {
+	struct coordinator_client shared;
+	/* By the hash of an alias: the last coordination that committed a claim of it, while that runs; or NULL. */
+	struct coordination *claimants[CLAIMANTS];
+};
+
+static struct coordination **claimant_of(const struct dom_client *client, struct bytes alias)
+{
+	return &((struct txn_service *)client->services.txn)->claimants[hash64(alias) % CLAIMANTS];
+}
+
+static void list_claims(struct dom_call *call, bool running)
+{
+	struct coordination *coordination = call->state;
+	struct alias_claim claim;
+
+	for (uint32_t at = 0; coordinator_next_claim(coordination->coordinator, &at, &claim);) {
+		struct coordination **claimant = claimant_of(call->client, claim.alias);
+
+		if (running || *claimant == coordination)
+			*claimant = running ? coordination : NULL;
+	}
+}
+
+/* The directory has just allowed this caller a lookup, as part of the claim. */
+static bool is_same_caller(const struct dom_call *a, const struct dom_call *b)
+{
+	return strcmp(a->actor.principal, b->actor.principal) == 0 &&
+	       strcmp(a->written_for ? a->written_for->text : "", b->written_for ? b->written_for->text : "") == 0;
+}
+
+bool coordination_find_claim(const struct dom_call *call, struct bytes alias, struct alias_claim *claim)
+{
+	const struct coordination *claimant = *claimant_of(call->client, alias);
+
+	if (claimant == NULL || !is_same_caller(claimant->caller, call))
+		return false;
+	for (uint32_t at = 0; coordinator_next_claim(claimant->coordinator, &at, claim);)
+		if (bytes_equal(claim->alias, alias))
+			return true;
+	return false;
+}
 
 static bool keep_row(void *arg, uint32_t position, const struct reply_row *row)
 {
@@ -112,6 +158,7 @@ static void coordination_step(struct dom_call *call)
 		if (action.kind == COORDINATOR_START) {
 			start_piece(call, &action, now_ns);
 		} else if (action.kind == COORDINATOR_OUTCOME) {
+			list_claims(call, true);
 			report(call);
 		} else if (action.kind == COORDINATOR_DONE) {
 			call_end(call, STATUS_OK, NULL);
@@ -150,6 +197,7 @@ static void coordination_stop(struct dom_call *call)
 	{
 		run_abandon(&LIST_ENTRY(link, struct piece_run, link)->run);
 	}
+	list_claims(call, false);
 	coordinator_abandon(coordination->coordinator);
 	coordination->caller->state = NULL;
 }
@@ -315,12 +363,13 @@ const struct call_kind call_kind_one_entry = {
 
 static enum status coordinators_open(struct dom_client *client)
 {
-	struct coordinator_client *shared = malloc(sizeof(*shared));
+	struct txn_service *service = calloc(1, sizeof(*service));
 
-	if (!shared)
+	if (!service)
 		return STATUS_NO_MEMORY;
+	struct coordinator_client *shared = &service->shared;
 	*shared = (struct coordinator_client){ .router = client->router, .lanes = &client->lanes };
-	client->services.txn = shared;
+	client->services.txn = shared; /* The service's first member. */
 	return random_bytes(shared->secret, sizeof(shared->secret)) == STATUS_OK ? STATUS_OK : STATUS_UNSUPPORTED;
 }
 

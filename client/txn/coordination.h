@@ -15,4 +15,9 @@ extern const struct call_kind call_kind_one_entry;
 /* Releases the locks of a coordinated GET_MANY with `only_locks`, whether or not it has ended. */
 void coordination_unlock(struct dom_call *call);
 
+struct alias_claim;
+/* Whether this client has committed a claim of the alias, for the same principal and place as `call`, and is still
+ * resolving it. It may miss one. *claim is valid until the event loop goes on. */
+bool coordination_find_claim(const struct dom_call *call, struct bytes alias, struct alias_claim *claim);
+
 #endif

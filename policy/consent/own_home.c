@@ -59,3 +59,8 @@ bool home_is_usable_without(const struct cluster_map *map, const struct map_bind
 	return is_within(stores, shared_by_homes_in(map, binding, origin)) ||
 	       is_within(stores, reach_regions(map, silent, REACH_READ));
 }
+
+bool home_is_local(const struct cluster_map *map, const struct policy *home, const struct place *caller)
+{
+	return (reach_regions(map, home, REACH_STORE) & region_of(map, caller)) != 0;
+}

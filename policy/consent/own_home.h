@@ -8,5 +8,7 @@
 /* `home` and `silent` are homes of `binding`. `caller` is where the request comes from. */
 bool home_is_usable_without(const struct cluster_map *map, const struct map_binding *binding, const struct policy *home,
 	const struct policy *silent, const struct place *caller) MUST;
+/* Whether the home has a copy in the caller's region. */
+bool home_is_local(const struct cluster_map *map, const struct policy *home, const struct place *caller) MUST;
 
 #endif

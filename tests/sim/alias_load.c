@@ -12,7 +12,7 @@
 #include "tests/sim/subjects_internal.h"
 #include "wire/alias.h"
 
-enum { CLIENTS = 4, INDEX_ROWS = 2, TIMEOUT_MS = 4000, HEALTHY_TIMEOUT_MS = 30000, DIES_ONE_IN = 25 };
+enum { CLIENTS = 4, INDEX_ROWS = 3, TIMEOUT_MS = 4000, HEALTHY_TIMEOUT_MS = 30000, DIES_ONE_IN = 25 };
 enum action { CLAIM, RELEASE, LOOKUP, LIST };
 
 struct hold {

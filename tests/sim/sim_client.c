@@ -165,11 +165,12 @@ static void start_recheck(struct client_operation *operation)
 	uint8_t key[SUBJECT_ROW_KEY_MAX];
 	struct operation_spec spec;
 
-	if (!operation_takes_recheck(&operation->machine, operation->client->world->now_ns, &spec, key))
-		return;
-	struct client_operation *recheck = client_operation_new(operation->client, ignore_result, NULL);
-	spec.key.data = memcpy(recheck->payload, key, spec.key.size);
-	client_operation_start(recheck, &spec);
+	while (operation_takes_recheck(&operation->machine, operation->client->world->now_ns, &spec, key)) {
+		struct client_operation *recheck = client_operation_new(operation->client, ignore_result, NULL);
+
+		spec.key.data = memcpy(recheck->payload, key, spec.key.size);
+		client_operation_start(recheck, &spec);
+	}
 }
 
 static void start_machine(struct client_operation *operation, const struct operation_spec *spec);
@@ -256,7 +257,8 @@ void client_operation_start(struct client_operation *operation, const struct ope
 	struct operation_spec first = *spec;
 
 	if (operation->lookup != NULL)
-		alias_lookup_begin(operation->lookup, router_map(operation->client->shared.router), &first);
+		alias_lookup_begin(operation->lookup, router_map(operation->client->shared.router), &first,
+			operation->client->world->now_ns);
 	start_machine(operation, &first);
 }
 

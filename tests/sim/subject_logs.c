@@ -7,6 +7,7 @@
 #include "server/node/node_internal.h"
 #include "server/replica/group_driver_internal.h"
 #include "server/replica/subject/markers.h"
+#include "server/replica/txn/intents.h"
 #include "tests/sim/engine_model.h"
 #include "tests/sim/subjects_internal.h"
 #include "wire/command_keys.h"
@@ -79,6 +80,20 @@ static void entries_written(struct subjects *run, const struct hosted *hosted, c
 			truth_of(run, key)->allowed |= 1U << subject_home_number(run, entry.home);
 		buffer_unref(row);
 	}
+}
+
+/* A sign-up's bytes go to the home that its prepared entry names, also if it then aborts (C8). */
+static void entry_prepared(struct subjects *run, const struct hosted *hosted, const struct command *command)
+{
+	struct subject_entry entry;
+	struct txn_step step;
+	struct txn_part put;
+	struct hash128 hash;
+
+	if (txn_step_decode(command->txn_step, &step) && driver_holds_piece(hosted->driver, &step) &&
+		txn_part_at(command->value, 1, &put) && guard_parse_key(put.key, &hash) == SUBJECT_ROW_ENTRY &&
+		subject_entry_decode(put.value, 1, &entry) == STATUS_OK)
+		truth_of(run, put.key)->allowed |= 1U << subject_home_number(run, entry.home);
 }
 
 static bool holds_keys(const struct subject_marker *marker)
@@ -178,7 +193,9 @@ static void entry_applied(struct subjects *run, const struct hosted *hosted, str
 	if (policy_of(run, hosted) != 0 && entry.kind == ENTRY_COMMAND &&
 		command_decode(buffer_bytes(body), &command) == STATUS_OK) {
 		subject = guard_has_marker(&command.guard) ? truth_of(run, command.guard.marker) : NULL;
-		if (command.guard.kind == GUARD_ENTRIES)
+		if (command.guard.kind == GUARD_ENTRIES && txn_step_kind(command.txn_step) == TXN_STEP_PREPARE)
+			entry_prepared(run, hosted, &command);
+		else if (command.guard.kind == GUARD_ENTRIES)
 			entries_written(run, hosted, &command);
 		else if (guard_has_marker(&command.guard))
 			visibility = guarded_applied(run, hosted, &entry, &command.guard);

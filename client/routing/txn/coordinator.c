@@ -342,7 +342,8 @@ void coordinator_request(struct coordinator *coordinator, const struct coordinat
 		spec->shard = piece->shard;
 		spec->home = request->home;
 		spec->home_required = request->home_required;
-		spec->creates_nothing = piece->step == PIECE_LOCATE && coordinator->index_count > 0; /* AL3 */
+		spec->creates_nothing = coordinator->phase == PHASE_LOCATING; /* AL3 */
+		spec->new_subject_id = piece == coordinator->creator ? coordinator->creator_id : 0;
 		spec->life_us = request->life_us;
 		spec->expires_us = request->expires_us;
 	}

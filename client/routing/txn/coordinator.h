@@ -7,7 +7,7 @@
  *   coordinator_commit.c  locates subjects, prepares, and resolves
  *   coordinator_read.c    reads twice, under shared locks if that keeps failing
  *   coordinator_absence.c reads and checks the evidence that keys have stayed absent
- *   coordinator_alias.c   adds the index rows of aliases
+ *   coordinator_alias.c   adds the index rows of aliases, and the entry of a subject that signs up
  *
  * The driver calls coordinator_next() until it returns WAIT or DONE: at the start, after each coordinator_ended(), and
  * at `until_ns`. The outcome comes before DONE, because the pieces are resolved after the caller has its answer.
@@ -105,6 +105,7 @@ struct coordinator_action {
 	uint64_t until_ns;
 };
 
+struct alias_claim;
 struct coordinator;
 
 /* How many index rows a transaction with these parts may need; 0 unless it writes aliases. */
@@ -128,6 +129,9 @@ void coordinator_cancel(struct coordinator *coordinator);
 void coordinator_abandon(struct coordinator *coordinator);
 
 const struct coordinator_outcome *coordinator_outcome(const struct coordinator *coordinator);
+/* Iterates over the aliases that the transaction has claimed, if its outcome is OK. *at begins as 0. False: there are
+ * no more. The claim borrows from the spec's parts. */
+bool coordinator_next_claim(const struct coordinator *coordinator, uint32_t *at, struct alias_claim *claim);
 uint32_t coordinator_attempts(const struct coordinator *coordinator); /* Begun so far. */
 
 #endif

@@ -136,6 +136,67 @@ bool index_plan(struct coordinator *coordinator)
 	return plan_aliases(coordinator, count, TXN_PUT) && plan_aliases(coordinator, count, TXN_DELETE);
 }
 
+/* The piece of the transaction's only new subject. NULL also if that subject has several. */
+static struct piece *only_new_piece(const struct coordinator *coordinator)
+{
+	struct piece *const end = coordinator->pieces + coordinator->piece_count, *found = coordinator->pieces;
+
+	while (found < end && !found->is_new)
+		found++;
+	for (const struct piece *other = coordinator->pieces; found < end && other < end; other++)
+		if (other != found && other->index == NULL &&
+			(other->is_new || hash128_equal(coordinator->members[other->first].subject,
+						  coordinator->members[found->first].subject)))
+			return NULL;
+	return found < end ? found : NULL;
+}
+
+/* Makes a new subject's entry a piece that is prepared beside the index rows, which saves a round in the directory.
+ *
+ * C8: a marker needs a committed entry. So the subject's own piece is sent only after all others are prepared, and it
+ * claims the marker only if it is prepared too, which commits the transaction. */
+void index_plan_creation(struct coordinator *coordinator)
+{
+	const struct cluster_map *map = router_map(coordinator->client->router);
+	struct piece *creator = only_new_piece(coordinator);
+
+	if (creator == NULL || coordinator->creates_apart || !map_feature(map, FEATURE_TXN_RANGES /*CREATION*/) ||
+		coordinator->piece_count == coordinator->spec.part_count || coordinator->piece_count == TXN_PIECES_MAX)
+		return;
+	const struct map_shard *shard =
+		router_shard_at(map, creator->directory, coordinator->members[creator->first].subject.low);
+
+	if (shard == NULL)
+		return;
+	coordinator->creator = creator;
+	coordinator->pieces[coordinator->piece_count++] = (struct piece){ .first = creator->first,
+		.at_entry = true,
+		.creates_entry = true,
+		.prefix_size = creator->prefix_size,
+		.directory = creator->directory,
+		.shard = shard->id,
+		.home = creator->home };
+}
+
+bool coordinator_next_claim(const struct coordinator *coordinator, uint32_t *at, struct alias_claim *claim)
+{
+	while (coordinator->decided && coordinator->outcome.status == STATUS_OK && *at < coordinator->index_count) {
+		const struct index_row *row = &coordinator->spec.index_rows[(*at)++];
+		const struct txn_part *text = &coordinator->members[row->text_member].part;
+
+		if (!row->claims)
+			continue;
+		*claim = (struct alias_claim){ .alias = text->value,
+			.subject = key_owner(text->key),
+			.subject_hash = coordinator->members[row->text_member].subject.low,
+			.home = coordinator->pieces[row->text_piece].home,
+			.version = coordinator->version,
+			.map_epoch = coordinator->map_epoch };
+		return true;
+	}
+	return false;
+}
+
 void index_check_bindings(struct coordinator *coordinator)
 {
 	if (coordinator->bindings_digest != alias_bindings_digest(router_map(coordinator->client->router)))

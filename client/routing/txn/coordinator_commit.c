@@ -19,6 +19,7 @@ static const char subject_changed[] =
 void commit_begin(struct coordinator *coordinator)
 {
 	coordinator->version = 0;
+	coordinator->creator = NULL;
 	coordinator->outcome.copies = UINT32_MAX;
 	coordinator->outcome.degraded = false;
 	coordinator->addition_status = STATUS_OK;
@@ -45,7 +46,14 @@ static void succeed(struct coordinator *coordinator)
 /* AL3: no subject is created before its aliases are locked, because the loser of an alias must not leave one behind. */
 static bool is_prepared_first(const struct coordinator *coordinator, const struct piece *piece)
 {
-	return piece->index != NULL || coordinator->members[piece->first].of_absence;
+	return piece->index != NULL || piece->creates_entry || coordinator->members[piece->first].of_absence;
+}
+
+/* Once an addition is refused, only the caller's expectations still matter. */
+static bool is_due(const struct coordinator *coordinator, const struct piece *piece, enum coordinator_phase phase)
+{
+	return piece != coordinator->creator && (piece->index == NULL || coordinator->addition_status == STATUS_OK) &&
+	       is_prepared_first(coordinator, piece) == (phase != PHASE_PREPARING);
 }
 
 static void queue_some(struct coordinator *coordinator, enum coordinator_phase phase, enum piece_step step)
@@ -56,7 +64,7 @@ static void queue_some(struct coordinator *coordinator, enum coordinator_phase p
 	coordinator->phase = (uint8_t)phase;
 	for (uint32_t first = 0; first < stride; first++)
 		for (uint32_t i = first; i < coordinator->piece_count; i += stride)
-			if (is_prepared_first(coordinator, &coordinator->pieces[i]) == (phase != PHASE_PREPARING))
+			if (is_due(coordinator, &coordinator->pieces[i], phase))
 				coordinator_queue(coordinator, &coordinator->pieces[i], step);
 }
 
@@ -71,6 +79,24 @@ static void locate_entry(struct coordinator *coordinator, struct piece *piece)
 		piece->shard = shard->id;
 	else
 		coordinator_fail_attempt(coordinator, "the subject's directory has no shards yet");
+}
+
+/* A transaction with aliases creates its subjects later (AL3), and one that cannot commit creates none. */
+static void give_homes(struct coordinator *coordinator)
+{
+	coordinator->phase = PHASE_GIVING_HOMES;
+	for (uint32_t i = 0; i < coordinator->piece_count && !coordinator->failed; i++) {
+		struct piece *piece = &coordinator->pieces[i];
+
+		if (piece->is_new && coordinator->addition_status != STATUS_OK) {
+			locate_entry(coordinator, piece);
+		} else if (piece->is_new && coordinator->index_count == 0) {
+			piece->shard = 0;
+			coordinator_queue(coordinator, piece, PIECE_LOCATE);
+		}
+	}
+	if (coordinator->index_count > 0 && coordinator->addition_status == STATUS_OK)
+		index_plan_creation(coordinator);
 }
 
 static bool has_keyless_absence(const struct coordinator *coordinator, const struct piece *piece)
@@ -107,13 +133,17 @@ static bool locate_keyless(struct coordinator *coordinator)
  * the key could be created and deleted again before the commit. */
 void commit_advance(struct coordinator *coordinator)
 {
+	const bool creator_is_left = coordinator->phase == PHASE_PREPARING && coordinator->creator != NULL;
+
 	assert(!coordinator->failed);
 	if (coordinator->phase == PHASE_LOCATING) {
+		give_homes(coordinator);
+	} else if (coordinator->phase == PHASE_GIVING_HOMES) {
 		read_keyless(coordinator);
 	} else if (coordinator->phase == PHASE_READING_KEYLESS) {
 		if (locate_keyless(coordinator) && plan_participants(coordinator))
 			queue_some(coordinator, PHASE_LOCKING_ABSENT, PIECE_PREPARE);
-	} else if (coordinator->phase == PHASE_LOCKING_ABSENT && coordinator->in_doubt) {
+	} else if ((coordinator->phase == PHASE_LOCKING_ABSENT || creator_is_left) && coordinator->in_doubt) {
 		/* The other pieces have not been sent, so it cannot commit. */
 		coordinator_fail_attempt(coordinator, "a shard did not answer until the timeout; nothing was changed");
 	} else if (coordinator->phase == PHASE_LOCKING_ABSENT && coordinator->index_count > 0) {
@@ -127,6 +157,9 @@ void commit_advance(struct coordinator *coordinator)
 		coordinator_decide(coordinator, coordinator->addition_status,
 			coordinator->addition_status == STATUS_INVALID ? addition_not_integer : addition_out_of_bounds);
 		coordinator_fail_attempt(coordinator, "");
+	} else if (creator_is_left) { /* C8 */
+		coordinator->phase = PHASE_CREATING;
+		coordinator_queue(coordinator, coordinator->creator, PIECE_PREPARE);
 	} else if (coordinator->in_doubt) {
 		coordinator_decide(coordinator, STATUS_UNKNOWN_OUTCOME,
 			"a shard did not answer: the transaction is applied either completely or not at all; read its "
@@ -167,11 +200,17 @@ static void note_refused_addition(
 
 	if (coordinator->decided || coordinator->failed)
 		return;
-	unpack_init(&masked, row->value);
 	outcome->key = member->part.key;
+	outcome->version = 0;
+	outcome->counter = 0;
+	coordinator->addition_status = STATUS_OUT_OF_BOUNDS;
+	if (row == NULL) /* The subject has no home. */
+		return;
+	unpack_init(&masked, row->value);
 	outcome->version = row->version;
 	outcome->counter = addition_unmask(&member->addition, unpack_u64(&masked));
-	coordinator->addition_status = row->value.size > 0 ? STATUS_OUT_OF_BOUNDS : STATUS_INVALID;
+	if (row->value.size == 0)
+		coordinator->addition_status = STATUS_INVALID;
 }
 
 static void report_conflict(
@@ -190,6 +229,10 @@ static void report_conflict(
 		key = result->operation->subject.conflict_key;
 	for (uint32_t i = 1; i < piece->count && !bytes_equal(member->part.key, key); i++)
 		member++;
+	if (!reply && result->operation->subject.addition_refused) {
+		note_refused_addition(coordinator, member, NULL);
+		return;
+	}
 	if (coordinator_decide(coordinator, STATUS_CONFLICT, "")) {
 		coordinator->outcome.key = member->part.key;
 		coordinator->outcome.version = reply && reply->row_count == 1 ? reply->rows[0].version : 0;
@@ -255,6 +298,9 @@ void commit_ended(struct coordinator *coordinator, struct piece *piece, enum pie
 	/* No node has answered, so nothing is prepared: the subject lost its home after it was located. */
 	const bool erased = step == PIECE_PREPARE && status == STATUS_OK && !result->reply;
 
+	if ((piece->creates_entry && status == STATUS_CONFLICT) ||
+		(piece == coordinator->creator && status == STATUS_STALE_MAP))
+		coordinator->creates_apart = true;
 	if (status == STATUS_TXN_ABORTED) {
 		piece_aborted(coordinator, result->reply, now_ns);
 	} else if (status == STATUS_BUSY && result->operation && result->operation->yielded) {
@@ -265,9 +311,12 @@ void commit_ended(struct coordinator *coordinator, struct piece *piece, enum pie
 		index_conflicted(coordinator, piece, result);
 	} else if (status == STATUS_CONFLICT) {
 		report_conflict(coordinator, piece, result, now_ns);
+		if (step == PIECE_LOCATE && !coordinator->failed) /* An addition was refused. */
+			locate_entry(coordinator, piece);
 	} else if (step == PIECE_LOCATE && status == STATUS_STALE_MAP && result->operation->step == STEP_REQUEST) {
 		piece->shard = result->operation->target.shard;
 		piece->home = result->operation->target.policy;
+		piece->is_new = result->operation->subject.place.id == 0;
 	} else if (status != STATUS_OK && status != STATUS_UNKNOWN_OUTCOME) {
 		coordinator_refused(coordinator, piece, result);
 	} else if (step == PIECE_WHOLE) {
@@ -279,6 +328,8 @@ void commit_ended(struct coordinator *coordinator, struct piece *piece, enum pie
 		coordinator->in_doubt = true;
 	} else {
 		coordinator->prepared_ns = now_ns;
+		if (piece->creates_entry)
+			coordinator->creator_id = result->reply->version;
 		note_applied(coordinator, result->reply);
 	}
 }

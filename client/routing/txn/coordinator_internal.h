@@ -44,6 +44,8 @@ struct piece {
 	/* Its subject has no keys, so the next request is about the directory entry. A commit locks the entry's
 	 * absence. A read checks that the entry is unchanged, because an erasure changes it. */
 	bool at_entry;
+	bool is_new;		   /* Its subject has no entry yet, and `shard` is where it would be created. */
+	bool creates_entry;	   /* With `at_entry`: the piece writes the entry, and has no members. */
 	uint16_t number;	   /* In the steps that shards see. */
 	uint16_t prefix_size;	   /* Of the subject's binding. */
 	uint64_t directory;	   /* The subject's directory policy. */
@@ -61,10 +63,12 @@ struct piece {
 enum coordinator_phase {
 	PHASE_BACKING_OFF,
 	PHASE_LOCATING,
+	PHASE_GIVING_HOMES,    /* Creates new subjects, once no other subject can refuse to be located. */
 	PHASE_READING_KEYLESS, /* Finds what to lock for absences of subjects that had no keys. */
 	PHASE_LOCKING_ABSENT,  /* Prepares only the pieces with absences, or those of the alias index. */
 	PHASE_READING_ABSENT,
 	PHASE_PREPARING,
+	PHASE_CREATING, /* Prepares the `creator`, after all other pieces. */
 	PHASE_LOCKING,
 	PHASE_READING,
 	PHASE_CHECKING,
@@ -82,6 +86,7 @@ struct coordinator {
 	int64_t correction_us;		    /* The last change that a shard made to the client's clock, or 0. */
 	uint32_t attempts;
 	bool decided, reported, cancelled;
+	bool creates_apart; /* An attempt has failed to create its subject, so no later one has a `creator`. */
 
 	/* The current attempt. */
 	uint8_t phase; /* enum coordinator_phase */
@@ -89,8 +94,10 @@ struct coordinator {
 	bool in_doubt; /* Some piece may or may not be prepared. */
 	/* OUT_OF_BOUNDS or INVALID if a shard has refused an addition, and otherwise OK. The outcome has its key. */
 	enum status addition_status;
-	bool snapshot; /* A read was answered by one reply, from one state. */
-	bool is_large; /* Its keys and values exceed PIECE_FULL_BYTES. */
+	bool snapshot;	       /* A read was answered by one reply, from one state. */
+	bool is_large;	       /* Its keys and values exceed PIECE_FULL_BYTES. */
+	struct piece *creator; /* The only piece of a subject that the transaction itself creates, or NULL. */
+	uint64_t creator_id;   /* That subject's id: the version at which its entry was prepared. */
 	struct txn_id id;
 	uint64_t jitter;
 	uint64_t start_ns, start_us, first_us, map_epoch;
@@ -168,6 +175,7 @@ bool check_row_count(struct coordinator *coordinator, const struct piece_result 
 /* coordinator_alias.c */
 bool index_plan(struct coordinator *coordinator) MUST;	    /* After plan_pieces(). False: there is an outcome. */
 void index_check_bindings(struct coordinator *coordinator); /* Fails the attempt if the plan has missed an index. */
+void index_plan_creation(struct coordinator *coordinator);  /* After locating. May set `creator`, and add a piece. */
 void index_pack(const struct coordinator *coordinator, const struct piece *piece, struct packer *packer);
 void index_address(const struct piece *piece, struct operation_spec *spec); /* Completes a packed request. */
 void index_looked_up(struct coordinator *coordinator, struct piece *piece, const struct piece_result *result);

@@ -281,10 +281,16 @@ static void pack_entry_key(const struct piece_member *member, const struct piece
 {
 	struct map_binding binding = { .prefix_size = piece->prefix_size };
 	const struct subject subject = { .binding = &binding, .hash = member->subject };
-	uint8_t key[SUBJECT_ROW_KEY_MAX];
+	uint8_t key[SUBJECT_ROW_KEY_MAX], entry[SUBJECT_ENTRY_SIZE];
+	struct txn_part put = { .kind = TXN_PUT };
 
 	memcpy(binding.prefix, member->part.key.data, piece->prefix_size);
-	pack_key(subject_row_key(&subject, SUBJECT_ROW_ENTRY, key), packer);
+	put.key = subject_row_key(&subject, SUBJECT_ROW_ENTRY, key);
+	pack_key(put.key, packer);
+	if (!piece->creates_entry || piece->step != PIECE_PREPARE)
+		return;
+	put.value = subject_entry_encode(&(struct subject_entry){ .generation = 1, .home = piece->home }, entry);
+	txn_part_pack(&put, packer);
 }
 
 static void pack_member(const struct piece_member *member, struct packer *packer)
@@ -324,6 +330,7 @@ static void pack_step(const struct coordinator *coordinator, const struct piece 
 		step.start_us = coordinator->start_us;
 		step.first_us = coordinator->first_us;
 		step.under_lock = coordinator->spec.under_lock;
+		step.creates_subject = piece == coordinator->creator;
 		step.list = bytes_of(coordinator->list, (size_t)coordinator->participant_count * TXN_PARTICIPANT_SIZE);
 	} else if (piece->step == PIECE_LOCK) {
 		step.kind = TXN_STEP_LOCK;

@@ -18,6 +18,16 @@ static enum status refuse(const char **why, enum status status, const char *text
 	return status;
 }
 
+/* Routing has checked that a directory entry is put only behind the expectation that it is absent. */
+static bool creates_one_entry(const struct cluster_map *map, const struct message_request *ask)
+{
+	struct txn_part part;
+
+	return map_feature(map, FEATURE_TXN_RANGES /*CREATION*/) && txn_part_at(ask->value, 0, &part) &&
+	       part.kind == TXN_EXPECT && txn_part_at(ask->value, 1, &part) && part.kind == TXN_PUT &&
+	       !txn_part_at(ask->value, 2, &part);
+}
+
 static enum status check_prepare(
 	const struct cluster_map *map, const struct message_request *ask, const struct txn_step *step, const char **why)
 {
@@ -25,6 +35,7 @@ static enum status check_prepare(
 	struct txn_participant participant;
 	struct txn_part part;
 	struct subject subject;
+	const enum status early = map->epoch < ask->map_epoch ? STATUS_BUSY : STATUS_INVALID;
 
 	/* Recovery takes a shard that the map lacks for one that was removed. */
 	unpack_init(&items, step->list);
@@ -41,9 +52,12 @@ static enum status check_prepare(
 		if (part.kind != TXN_EXPECT && part.key.size > 0 &&
 			memchr(part.key.data, SUBJECT_RESERVED_BYTE, part.key.size) != NULL &&
 			subject_of_key(map, part.key, &subject) == SUBJECT_KEY_RESERVED &&
-			!alias_index_of_key(map, part.key, &subject))
-			return refuse(
-				why, STATUS_INVALID, "a transaction across shards cannot write a directory entry");
+			!alias_index_of_key(map, part.key, &subject) && !creates_one_entry(map, ask))
+			return refuse(why, early,
+				"a transaction across shards can write only one new directory entry, from feature "
+				"level 5 on");
+	if (step->creates_subject && !map_feature(map, FEATURE_TXN_RANGES /*CREATION*/))
+		return refuse(why, early, "a transaction creates a subject only from feature level 5 on");
 	return STATUS_OK;
 }
 

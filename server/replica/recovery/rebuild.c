@@ -5,6 +5,7 @@
 #include <assert.h>
 
 #include "base/hash.h"
+#include "policy/map/subject.h"
 #include "replication/group/hlc.h"
 #include "server/replica/apply.h"
 #include "server/replica/backup/archive_marks.h"
@@ -14,6 +15,7 @@
 #include "server/replica/placement/split_point.h"
 #include "server/replica/replace.h"
 #include "server/replica/rows/lost_versions.h"
+#include "server/replica/txn/intents.h"
 #include "wire/rebuild.h"
 
 bool driver_is_damaged(const struct driver *driver)
@@ -47,14 +49,24 @@ bool driver_can_rebuild(const struct driver *driver)
 	       driver_split_stage(driver, 0) == SPLIT_NONE;
 }
 
+static bool is_created_entry(const void *driver, struct bytes key)
+{
+	struct hash128 subject;
+
+	return guard_parse_key(key, &subject) == SUBJECT_ROW_ENTRY && driver_key_has_intent(driver, key, UINT64_MAX);
+}
+
+/* C8: an entry that is only prepared has its id already, and its COMMIT may be among the lost writes. */
 static void put_lost_versions(const struct driver *driver, const struct driver_rebuild *rebuild, struct node_time time,
 	struct engine_batch *batch)
 {
 	const uint64_t survived = driver_version_max(driver);
 	const uint64_t highest = rebuild->version > survived ? rebuild->version : survived;
+	const bool creates = driver_any_lock(driver, is_created_entry, driver);
 	lost_versions_put(batch, (struct shard_loss){ .survived = survived,
 					 .resumed = hlc_next(highest, time.wall_us),
-					 .earlier = rebuild->reconciles ? driver_loss(driver).resumed : 0 });
+					 .earlier = rebuild->reconciles ? driver_loss(driver).resumed : 0,
+					 .entries_held = creates ? driver_txn_counts(driver).oldest : 0 });
 }
 
 static void put_state(struct driver *driver, const struct driver_rebuild *rebuild, struct engine_batch *batch)
@@ -158,8 +170,8 @@ bool driver_lost_versions(const struct driver *driver, uint64_t *survived, uint6
 
 bool driver_may_have_lost(const struct driver *driver, uint64_t version)
 {
-	uint64_t survived, resumed;
-	if (!driver_lost_versions(driver, &survived, &resumed))
-		return false;
-	return version > survived && version < resumed;
+	const struct shard_loss loss = driver_loss(driver);
+
+	return version < loss.resumed &&
+	       (version > loss.survived || (loss.entries_held != 0 && version >= loss.entries_held));
 }

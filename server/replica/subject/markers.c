@@ -10,6 +10,7 @@
 #include "server/replica/rows/load.h"
 #include "server/replica/subject/marker_slot.h"
 #include "wire/command_keys.h"
+#include "wire/command_txn.h"
 #include "wire/txn.h"
 
 enum {
@@ -146,6 +147,24 @@ enum status driver_marker(struct driver *driver, struct bytes key, bool may_bloc
 
 /* --- applying a guard --------------------------------------------------------------------------------------- */
 
+void markers_claim(struct driver *driver, struct change_record *change)
+{
+	const struct command_guard *guard = &change->command.guard;
+
+	assert(guard->claim.size > 0 && !change->outcome.claimed);
+	change->outcome.claimed = true;
+	apply_put(driver, change,
+		&(struct row_change){ guard->marker, guard->claim, { change->entry.version, 0 }, .claims = true });
+}
+
+/* C8 */
+static bool claims_once_prepared(const struct command *command)
+{
+	struct txn_step step;
+
+	return command->txn_step.size > 0 && txn_step_decode(command->txn_step, &step) && step.creates_subject;
+}
+
 /* Sets the outcome to NOT_HOME unless the guard holds. If it does, writes the claim. */
 static __attribute__((noinline)) enum status check_and_claim(struct driver *driver, struct change_record *change)
 {
@@ -164,11 +183,8 @@ static __attribute__((noinline)) enum status check_and_claim(struct driver *driv
 		change->outcome.body = change->body;
 		return status;
 	}
-	change->outcome.claimed = guard->claim.size > 0;
-	if (change->outcome.claimed)
-		apply_put(driver, change,
-			&(struct row_change){
-				guard->marker, guard->claim, { change->entry.version, 0 }, .claims = true });
+	if (guard->claim.size > 0 && !claims_once_prepared(&change->command))
+		markers_claim(driver, change);
 	if (guard->kind == GUARD_ARRIVES)
 		replica_markers(driver)->arrival_index = change->entry.index;
 	return STATUS_OK;

@@ -23,6 +23,9 @@ uint64_t driver_arrival_index(struct driver *driver);
 
 /* The rest is for the replica's own files. */
 void markers_clear(struct driver *driver);
+struct change_record;
+/* Writes the claim of a command whose guard has held. */
+void markers_claim(struct driver *driver, struct change_record *change);
 /* Like driver_marker() with blocking, but also while the engine is being restored. */
 enum status markers_lookup(struct driver *driver, struct bytes key, struct marker_row *row) MUST;
 

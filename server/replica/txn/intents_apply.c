@@ -5,6 +5,7 @@
 #include "base/hash.h"
 #include "replication/group/hlc.h"
 #include "server/replica/rows/entry_rows.h"
+#include "server/replica/subject/markers.h"
 #include "server/replica/txn/intents_internal.h"
 #include "wire/command_keys.h"
 #include "wire/txn.h"
@@ -370,9 +371,12 @@ static enum status intents_end_prepare(struct driver *driver, struct change_reco
 
 	if (status == STATUS_OK && !change->outcome.duplicate) {
 		const enum status added = txn_piece_add(driver, change->batch, change->body, change->entry.version);
-		if (added == STATUS_OK)
-			txn_piece_find(driver, &step)->index = change->entry.index;
-		return added;
+		if (added != STATUS_OK)
+			return added;
+		txn_piece_find(driver, &step)->index = change->entry.index;
+		if (step.creates_subject && change->command.guard.claim.size > 0) /* C8 */
+			markers_claim(driver, change);
+		return STATUS_OK;
 	}
 	if (!change->command.retry || step.kind != TXN_STEP_PREPARE ||
 		(status != STATUS_CONFLICT && status != STATUS_TXN_ABORTED))

@@ -10,12 +10,14 @@
 #include <stdlib.h>
 
 #include "base/hash.h"
+#include "policy/map/subject.h"
 #include "replication/cluster_clock.h"
 #include "server/replica/row_reader.h"
 #include "server/replica/rows/entry_rows.h"
 #include "server/replica/txn/intents_internal.h"
 #include "wire/command_add.h"
 #include "wire/txn.h"
+#include "wire/subject.h"
 
 enum { PREFIX_SIZE = 4, RECORD_KEY_SIZE = PREFIX_SIZE + 16, PIECE_KEY_SIZE = RECORD_KEY_SIZE + 2 };
 static const char prefix[] = "txn/";
@@ -237,6 +239,28 @@ static void piece_store(struct engine_batch *batch, const struct txn_piece *piec
 		buffer_bytes(piece->body));
 }
 
+/* Whether the command's second part puts a directory entry, which *put then is. */
+static bool puts_entry(const struct command *command, struct txn_part *put)
+{
+	struct hash128 subject;
+
+	return command->guard.kind == GUARD_ENTRIES && txn_part_at(command->value, 1, put) && put->kind == TXN_PUT &&
+	       put->value.size == SUBJECT_ENTRY_SIZE && guard_parse_key(put->key, &subject) == SUBJECT_ROW_ENTRY;
+}
+
+/* C8: the subject's id is the version of its entry's PREPARE, because the home needs it before the commit version is
+ * known. The piece gets a copy of its parts with that id, in `memory`, and its COMMIT repeats those. */
+static void name_subject(struct txn_piece *piece, const struct txn_part *put, uint8_t *memory)
+{
+	const struct bytes parts = piece->command.value;
+	struct subject_entry entry;
+
+	piece->command.value.data = memcpy(memory, parts.data, parts.size);
+	if (subject_entry_decode(put->value, piece->version, &entry) == STATUS_OK)
+		(void)subject_entry_encode(
+			&entry, memory + ((const uint8_t *)put->value.data - (const uint8_t *)parts.data));
+}
+
 enum status txn_piece_add(struct driver *driver, struct engine_batch *batch, struct buffer *body, uint64_t version)
 {
 	struct command command;
@@ -256,8 +280,10 @@ enum status txn_piece_add(struct driver *driver, struct engine_batch *batch, str
 	struct intent_table *table = replica_intents(driver)->table;
 	if (record == NULL || !hash_table_reserve(&table->pieces, 1) || !hash_table_reserve(&table->locks, lock_count))
 		return STATUS_NO_MEMORY;
-	struct txn_piece *piece =
-		malloc(sizeof(*piece) + lock_count * sizeof(struct txn_lock) + range_count * sizeof(struct txn_range));
+	struct txn_part put;
+	const bool creates = puts_entry(&command, &put);
+	struct txn_piece *piece = malloc(sizeof(*piece) + lock_count * sizeof(struct txn_lock) +
+					 range_count * sizeof(struct txn_range) + (creates ? command.value.size : 0));
 	if (piece == NULL)
 		return STATUS_NO_MEMORY;
 	*piece = (struct txn_piece){
@@ -265,6 +291,8 @@ enum status txn_piece_add(struct driver *driver, struct engine_batch *batch, str
 	};
 	piece->index = driver_applied(driver);
 	piece->ranges = (struct txn_range *)(piece->locks + lock_count);
+	if (creates)
+		name_subject(piece, &put, (uint8_t *)(piece->ranges + range_count));
 	lock_keys(driver, piece);
 	/* A piece that is loaded may have been deferred, and overtaken. */
 	piece->overtaken = piece->commutes && batch == NULL;

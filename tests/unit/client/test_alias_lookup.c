@@ -49,7 +49,7 @@ static void begin_with(uint8_t level, uint64_t recovered_home)
 		.written_for = &script.user,
 		.deadline_ns = TIMEOUT_MS * MS_NS };
 	alias_lookup_init(&script.lookup, bytes_text(ALIAS));
-	alias_lookup_begin(&script.lookup, map, &script.operation.spec);
+	alias_lookup_begin(&script.lookup, map, &script.operation.spec, 0);
 	free(map);
 }
 
@@ -129,6 +129,28 @@ static void expect_last_index_read(void)
 	assert_int_equal(script.operation.spec.limit, 0);
 	assert_int_equal(script.operation.spec.deadline_ns, TIMEOUT_MS * MS_NS);
 	assert_false(time_out());
+}
+
+static void begin_after_claim(void)
+{
+	const struct alias_claim claim = {
+		.alias = bytes_text(ALIAS), .subject = bytes_text(SUBJECT), .home = HOME, .version = TEXT_VERSION
+	};
+
+	script.operation.spec = script.lookup.index_read;
+	alias_lookup_init_claimed(&script.lookup, &claim);
+	alias_lookup_begin(&script.lookup, router_map(script.operation.router), &script.operation.spec, 0);
+}
+
+static void test_an_own_claim_is_only_a_hint(void **state)
+{
+	(void)state;
+	begin_after_claim();
+	assert_false(give_page(ALIAS, false));
+	assert_true(script.confirmed);
+	begin_after_claim();
+	assert_true(give_page("another@example.org", false)); /* The alias has been released. */
+	expect_last_index_read();
 }
 
 static void test_level_3_accepts_no_hint(void **state)
@@ -260,6 +282,7 @@ int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 	const struct CMUnitTest tests[] = {
+		TEST(test_an_own_claim_is_only_a_hint),
 		TEST(test_level_3_accepts_no_hint),
 		TEST(test_confirmed_answer_has_the_text_rows_home_and_version),
 		TEST(test_only_the_directory_decides_an_unconfirmed_hint),

@@ -1093,11 +1093,10 @@ static void test_silent_home_is_rechecked_in_the_background(void **state)
 	world.now_ns += 1900 * MS;
 	assert_int_equal(wait_for_first(&script), 0);
 	assert_true(starts_recheck(&script, &recheck));
-	answer_as_owned(&recheck, FIRST, 0);
+	answer_as_owned(&recheck, FIRST, SUBJECT_OPEN);
 	expect_end(&recheck, STATUS_OK);
 	/* SO6: the cached home was never checked, and FIRST overrules it. */
 	start_put(&script, NULL);
-	answer_as_owned(&script, FIRST, SUBJECT_OPEN);
 	expect_request(&script, FIRST, ID, 1);
 	start_get(&script);
 	expect_request(&script, FIRST, ID, 1);
@@ -1113,6 +1112,95 @@ static void test_silence_expires_without_a_recheck(void **state)
 	world.now_ns += 2000 * MS;
 	start_put(&script, NULL);
 	answer_as_owned(&script, FIRST, 0);
+}
+
+/* A read of a subject whose home, SECOND, is in the caller's region. It ends at the question for the marker there. */
+static void start_local_get(struct script *script, struct script *recheck)
+{
+	own_skippable();
+	start_get(script);
+	expect_lookup(script, READ_NEAREST);
+	reply_entry(script, SECOND, ID, 1);
+	assert_true(starts_recheck(script, recheck));
+	assert_false(starts_recheck(script, script));
+}
+
+/* SO7 */
+static void test_local_read_does_not_wait_for_owned_homes(void **state)
+{
+	struct script get, put, recheck;
+
+	(void)state;
+	start_local_get(&get, &recheck);
+	answer_as_owned(&get, SECOND, SUBJECT_OPEN);
+	expect_request(&get, SECOND, ID, 1);
+	start_put(&put, NULL);
+	for (unsigned i = 0; i < 10; i++, expire(&put))
+		assert_int_equal(put.action.kind, OPERATION_WAIT);
+	answer_as_owned(&recheck, FIRST, 0);
+	start_get(&get); /* The home is now checked. */
+	expect_request(&get, SECOND, ID, 1);
+	expect_request(&put, SECOND, ID, 1);
+}
+
+static void test_local_read_needs_an_open_marker(void **state)
+{
+	struct script script, recheck;
+
+	(void)state;
+	start_local_get(&script, &recheck);
+	answer_as_owned(&script, SECOND, 0);
+	assert_int_equal(script.action.kind, OPERATION_WAIT);
+	answer_as_owned(&recheck, FIRST, SUBJECT_OPEN);
+	answer_as_owned(&script, FIRST, SUBJECT_OPEN);
+	expect_request(&script, FIRST, ID, 1);
+}
+
+static void test_owned_home_ends_local_reads(void **state)
+{
+	struct script script, recheck;
+
+	(void)state;
+	start_local_get(&script, &recheck);
+	answer_as_owned(&script, SECOND, SUBJECT_OPEN);
+	expect_request(&script, SECOND, ID, 1);
+	answer_as_owned(&recheck, FIRST, SUBJECT_OPEN);
+	world.now_ns += 60000 * MS;
+	start_get(&script);
+	expect_request(&script, FIRST, ID, 1);
+}
+
+static void test_read_waits_for_an_owned_home_that_it_may_not_skip(void **state)
+{
+	struct script script;
+
+	(void)state;
+	own(1);
+	learn(SECOND, 1);
+	start_get(&script);
+	reply_entry(&script, SECOND, ID, 1);
+	answer_as_owned(&script, FIRST, 0);
+	expect_request(&script, SECOND, ID, 1);
+}
+
+static void test_write_asks_the_owned_homes_at_once(void **state)
+{
+	struct script script, recheck;
+
+	(void)state;
+	own(2);
+	start_put(&script, NULL);
+	reply_entry(&script, CLOSED, ID, 1);
+	assert_true(starts_recheck(&script, &recheck));
+	assert_false(starts_recheck(&script, &script));
+	const uint64_t first = sent(&script).policy, second = sent(&recheck).policy;
+
+	assert_int_equal(first + second, FIRST + SECOND);
+	answer_as_owned(&script, first, 0);
+	for (unsigned i = 0; i < 10; i++, expire(&script))
+		assert_int_equal(script.action.kind, OPERATION_WAIT);
+	answer_as_owned(&recheck, second, 0);
+	expect_request(&script, CLOSED, ID, 1);
 }
 
 static void reply_locked(struct script *script)
@@ -1222,6 +1310,11 @@ int main(void)
 		TEST(test_silent_owned_home_is_not_skipped),
 		TEST(test_silent_home_is_rechecked_in_the_background),
 		TEST(test_silence_expires_without_a_recheck),
+		TEST(test_local_read_does_not_wait_for_owned_homes),
+		TEST(test_local_read_needs_an_open_marker),
+		TEST(test_owned_home_ends_local_reads),
+		TEST(test_read_waits_for_an_owned_home_that_it_may_not_skip),
+		TEST(test_write_asks_the_owned_homes_at_once),
 		TEST(test_locked_owned_home_counts_as_silent),
 		TEST(test_locked_directory_replica_starts_a_search),
 		TEST(test_no_owned_home_is_missed_if_the_homes_change),

@@ -21,6 +21,7 @@
 #include "tests/unit/server/direct_requests.h"
 #include "tests/unit/server/txn_parts.h"
 #include "wire/alias.h"
+#include "wire/subject.h"
 
 static dom_client *admin, *client;
 
@@ -351,6 +352,83 @@ static void test_a_race_has_one_winner_and_leaves_no_loser(void **state)
 		dom_call_free(calls[i]);
 	}
 	assert_int_equal(winners, 1);
+}
+
+static dom_txn *sign_up(const char *alias, const char *name)
+{
+	dom_txn *txn = dom_txn_new(client);
+
+	dom_txn_put(txn, text(name), text("profile"));
+	dom_txn_alias_set(txn, text(alias), text(name));
+	return txn;
+}
+
+static void test_a_refused_write_creates_no_subject(void **state)
+{
+	dom_options in_east = DOM_OPTIONS;
+	dom_txn *txn = sign_up("stale@n", "seg/n1");
+
+	(void)state;
+	assert_int_equal(outcome(dom_put(client, text("seg/old"), text("5"), NULL)), DOM_OK);
+	dom_txn_expect(txn, text("seg/old"), 0);
+	assert_int_equal(outcome(dom_txn_commit(txn, NULL)), DOM_CONFLICT);
+	txn = sign_up("poor@n", "seg/n1");
+	dom_txn_add(txn, text("seg/old"), -6, 0, INT64_MAX);
+	assert_int_equal(outcome(dom_txn_commit(txn, NULL)), DOM_OUT_OF_BOUNDS);
+	txn = sign_up("poor@n", "seg/n1");
+	dom_txn_add(txn, text("seg/n1/balance"), -1, 0, INT64_MAX);
+	assert_int_equal(outcome(dom_txn_commit(txn, NULL)), DOM_OUT_OF_BOUNDS);
+	assert_int_equal(outcome(dom_add(client, text("seg/n1/balance"), -1, 0, INT64_MAX, NULL)), DOM_OUT_OF_BOUNDS);
+
+	txn = dom_txn_new(client);
+	dom_txn_put(txn, text("seg/n1"), text("profile"));
+	dom_txn_put(txn, text("seg/old"), text("6"));
+	in_east.require_home = "east";
+	assert_int_equal(outcome(dom_txn_commit(txn, &in_east)), DOM_POLICY_MISMATCH);
+
+	txn = dom_txn_new(client);
+	dom_txn_add(txn, text("seg/n1/balance"), -1, 0, INT64_MAX);
+	dom_txn_add(txn, text("seg/n2/balance"), 1, INT64_MIN, INT64_MAX);
+	dom_call *payment = wait_for(dom_txn_commit(txn, NULL));
+
+	assert_int_equal(dom_call_status(payment), DOM_OUT_OF_BOUNDS);
+	assert_text(dom_call_key(payment, 0), "seg/n1/balance");
+	assert_text(dom_call_value(payment, 0), "0");
+	dom_call_free(payment);
+	txn = dom_txn_new(client); /* The amount may follow from a stale read. */
+	dom_txn_add(txn, text("seg/n1/balance"), -1, 0, INT64_MAX);
+	dom_txn_expect(txn, text("seg/old"), 0);
+	assert_int_equal(outcome(dom_txn_commit(txn, NULL)), DOM_CONFLICT);
+	assert_no_trace("seg/n1");
+	assert_no_trace("seg/n2");
+}
+
+/* C8 */
+static void test_a_creating_piece_claims_only_if_it_is_prepared(void **state)
+{
+	const struct txn_part stale = { .kind = TXN_EXPECT, .key = bytes_text("seg/c8"), .version = 1 };
+	const struct map_shard *shard = shard_of("west", stale.key);
+	uint8_t list[TXN_PARTICIPANT_SIZE], encoded[TXN_STEP_SIZE_MAX];
+	struct txn_step step = {
+		.kind = TXN_STEP_PREPARE, .id = { 8, 8 }, .start_us = clock_wall_us(), .creates_subject = true
+	};
+	struct packer packer;
+
+	(void)state;
+	pack_init(&packer, list, sizeof(list));
+	txn_participant_pack(&(struct txn_participant){ .shard = shard->id, .pieces = 1 }, &packer);
+	step.list = pack_result(&packer);
+	pack_init(&packer, encoded, sizeof(encoded));
+	txn_step_encode(&step, &packer);
+	const struct message_request ask = { .operation = OPERATION_TXN,
+		.client = 8,
+		.sequence = 1,
+		.subject = { .id = 8, .generation = 1, .claim_until_us = step.start_us + SUBJECT_CLAIM_US },
+		.value = TXN(stale).value,
+		.txn_step = pack_result(&packer) };
+
+	assert_int_equal(direct_call(shard, ask)->status, STATUS_CONFLICT);
+	assert_no_trace("seg/c8");
 }
 
 static struct {
@@ -686,6 +764,8 @@ int main(void)
 		cmocka_unit_test(test_an_alias_expires_unless_it_is_set_again),
 		cmocka_unit_test(test_calls_for_another_place),
 		cmocka_unit_test(test_a_race_has_one_winner_and_leaves_no_loser),
+		cmocka_unit_test(test_a_refused_write_creates_no_subject),
+		cmocka_unit_test(test_a_creating_piece_claims_only_if_it_is_prepared),
 		cmocka_unit_test(test_a_claim_notices_a_new_binding),
 		cmocka_unit_test(test_a_directory_refuses_claims_from_before_a_new_binding),
 		cmocka_unit_test(test_aliases_follow_moves_and_erasures),
