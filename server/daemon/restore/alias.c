@@ -22,6 +22,11 @@ struct restore_alias {
 	uint64_t expires_us;	/* Of the text row as last read, or else of the backup's. */
 };
 
+uint64_t restore_judged_ticket(const struct restore_batch *batch)
+{
+	return batch->alias != NULL ? batch->alias->text_ticket : batch->ticket;
+}
+
 /* The call goes to the subject's home if `directory` is 0. */
 static void add_call(
 	struct restore_writer *writer, struct restore_batch *batch, uint64_t directory, struct restore_call request)

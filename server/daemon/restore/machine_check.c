@@ -77,7 +77,7 @@ static void check_batch(const struct restore_writer *writer, const struct restor
 
 	assert(batch->ticket != 0);		  /* F2 */
 	assert(route->probe != PROBE_IMPOSSIBLE); /* F7 */
-	if (route->shard == 0 && route->probe == PROBE_NONE && batch->ticket == writer->ticket.id)
+	if (route->shard == 0 && route->probe == PROBE_NONE && restore_judged_ticket(batch) == writer->ticket.id)
 		check_homes(writer, batch);
 }
 

@@ -258,6 +258,8 @@ struct alias_outcome {
 };
 enum status restore_alias_start(
 	struct restore_writer *writer, const struct restore_route *route, const struct restore_row *row);
+/* The ticket under which the batch's rows were routed. An alias's reads and index row take the newest instead. */
+uint64_t restore_judged_ticket(const struct restore_batch *batch);
 struct alias_outcome restore_alias_read(struct restore_writer *writer, struct restore_batch *batch);
 /* The batch's calls have ended. Takes its next step. */
 struct alias_outcome restore_alias_continue(struct restore_writer *writer, struct restore_batch *batch);
