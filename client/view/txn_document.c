@@ -560,7 +560,8 @@ static bool parse_transaction(struct parser *parser, json_t *root)
 	if (!parse_aliases(parser, root, "set_aliases", TXN_PUT) ||
 		!parse_aliases(parser, root, "delete_aliases", TXN_DELETE))
 		return false;
-	if (document->count + document->alias_count + document->range_count == 0)
+	if (document->count + document->alias_count + document->range_count == 0 &&
+		json_array_size(json_object_get(root, "expect_ranges")) == 0)
 		return reject(
 			parser, STATUS_INVALID, "the transaction is empty; give \"expect\", \"put\" or \"delete\"");
 	return true;

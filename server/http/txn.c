@@ -383,9 +383,25 @@ static dom_call *start_call(struct txn_request *asked, const struct http_request
 	return commit(asked, &options);
 }
 
+/* A range whose bounds exclude every key has no condition, so a transaction of such ranges has nothing to send. */
+static bool has_nothing_to_commit(const struct txn_request *asked)
+{
+	for (uint32_t i = 0; i < asked->deleted_count; i++)
+		if (dom_call_condition(asked->deleted[i]).size > 0)
+			return false;
+	return asked->write && current_range(asked) == NULL && asked->document.count + asked->document.alias_count == 0;
+}
+
 static void start_next_call(struct txn_request *asked)
 {
 	struct http_request request;
+
+	if (has_nothing_to_commit(asked)) {
+		http_answer_json(asked->http, asked->visit, 200,
+			json_envelope("KeySet", client_embed_known(asked->http->client)->name, json_array()));
+		request_free(asked);
+		return;
+	}
 	dom_call *call = visit_request(asked->visit, &request) ? start_call(asked, &request) : NULL;
 
 	if (!call) {

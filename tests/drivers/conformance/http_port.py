@@ -107,7 +107,7 @@ class HttpClient(Client):
             if action == "scan":
                 found = self.post("/v1/read", {"scan": json_range(key, *rest), "pending": writes}, **read_options)
                 reads += [f"{item['key']}={item.get('value', '')}".encode() for item in found["items"]]
-                others["expect_ranges"] += filter(None, [found["condition"]])
+                others["expect_ranges"].append(found["condition"])
             elif action == "get":
                 item, = self.post("/v1/read", {"keys": [key.decode()]}, **read_options)["items"]
                 others["expect"].append({"key": item["key"], "version": item["version"]})

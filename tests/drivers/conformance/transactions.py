@@ -86,6 +86,7 @@ async def transactions_scan_ranges(driver: Driver) -> None:
     equal(await reads_of(client, tag, *own, scan(tag, limit=3), scan(tag, limit=2, reverse=True)),
           "b= c=3 d=-1 g=own e=1")
     equal(await reads_of(client, tag, delete_prefix(tag, b"c", b"g", 2, reverse=True)), "2")
+    equal(await reads_of(client, tag, delete_prefix(tag, b"g", b"c")), "0")
     equal(await reads_of(client, tag, scan(tag)), "b= c=3 g=own")
     equal(await reads_of(client, tag, delete_prefix(tag), ("put", tag + b"c", b"again")), "3")
     equal(await reads_of(client, tag, scan(tag)), "c=again")
