@@ -20,6 +20,17 @@ struct txn_range {
 	uint64_t digest;	 /* Of the rows' keys and versions; 0 exactly if there are none. */
 };
 
+/* What a scan asks for. It borrows its keys. */
+struct txn_range_query {
+	struct bytes prefix, start, end; /* An empty bound restricts nothing. */
+	uint32_t limit;			 /* Rows; 0: all. */
+	bool reverse, keys_only;
+};
+
+/* The kind of the part that leads a scan's conditions in a client, and is never sent (client/txn/scan.h). Any kind that
+ * has a value and is no condition would do. */
+enum { TXN_SCAN_REQUEST = TXN_PUT };
+
 extern const char txn_range_too_wide[]; /* The message if a prefix is in no single subject or hash tag. */
 
 /* Counts a row. The order of rows does not matter. */

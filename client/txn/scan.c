@@ -462,6 +462,18 @@ dom_call *dom_txn_scan(const dom_txn *txn, const dom_range *range, const dom_opt
 	return call_submit(call);
 }
 
+dom_call *client_txn_scan(const dom_txn *txn, const struct txn_range_query *query, const dom_options *options)
+{
+	const dom_range range = { .size = sizeof(range),
+		.prefix = { query->prefix.data, query->prefix.size },
+		.start = { query->start.data, query->start.size },
+		.end = { query->end.data, query->end.size },
+		.limit = query->limit,
+		.flags = (query->reverse ? DOM_RANGE_REVERSE : 0) | (query->keys_only ? DOM_RANGE_KEYS_ONLY : 0) };
+
+	return dom_txn_scan(txn, &range, options);
+}
+
 static const struct txn_scan *finished_scan(const dom_call *call)
 {
 	return dom_call_wait_for((dom_call *)call, 0) && call->status == DOM_OK && call->kind == &txn_scan_kind

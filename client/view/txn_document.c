@@ -13,9 +13,7 @@
 #include "base/random.h"
 #include "base/text.h"
 #include "base/units.h"
-#include "client/txn/scan.h"
 #include "wire/command_add.h"
-#include "wire/txn_range.h"
 
 enum {
 	ALIASES_MAX = 100,
@@ -390,12 +388,12 @@ static bool parse_aliases(struct parser *parser, const json_t *root, const char 
 	return true;
 }
 
-/* Checks that the field is absent, or an array of at most DOM_TXN_RANGES_MAX items. */
+/* Checks that the field is absent, or an array of at most TXN_DOCUMENT_RANGES_MAX items. */
 static bool check_range_list(struct parser *parser, const json_t *list, const char *name)
 {
 	if (list && !json_is_array(list) && !json_is_null(list))
 		return reject(parser, STATUS_INVALID, "\"%s\" must be an array", name);
-	return json_array_size(list) <= DOM_TXN_RANGES_MAX ||
+	return json_array_size(list) <= TXN_DOCUMENT_RANGES_MAX ||
 	       reject(parser, STATUS_TOO_LARGE, "\"%s\" has more than 100 ranges", name);
 }
 
@@ -416,7 +414,7 @@ static bool parse_condition(struct parser *parser, const json_t *item)
 			continue;
 		if (!part.is_range || part.key.size > KEY_SIZE_MAX || !txn_range_of(&part, &range))
 			parts.bad = true;
-		else if (document->count == DOM_TXN_RANGES_MAX)
+		else if (document->count == TXN_DOCUMENT_RANGES_MAX)
 			return reject(parser, STATUS_TOO_LARGE,
 				"more than 100 ranges are expected; a scan counts once for each 1,000 keys or 1 MiB");
 		else
@@ -434,7 +432,7 @@ static bool parse_conditions(struct parser *parser, const json_t *root)
 	if (!check_range_list(parser, list, "expect_ranges"))
 		return false;
 	if (json_array_size(list) > 0 &&
-		(parser->document->parts = calloc(DOM_TXN_RANGES_MAX, sizeof(struct txn_part))) == NULL)
+		(parser->document->parts = calloc(TXN_DOCUMENT_RANGES_MAX, sizeof(struct txn_part))) == NULL)
 		return reject(parser, STATUS_NO_MEMORY, "out of memory");
 	for (size_t i = 0; i < json_array_size(list); i++) {
 		snprintf(parser->where, sizeof(parser->where), "expect_ranges[%u]: ", (unsigned)i);
@@ -446,23 +444,19 @@ static bool parse_conditions(struct parser *parser, const json_t *root)
 }
 
 static bool parse_range_key(
-	struct parser *parser, const json_t *item, const char *name, const char *name_b64, dom_bytes *out)
+	struct parser *parser, const json_t *item, const char *name, const char *name_b64, struct bytes *key)
 {
-	struct bytes key = { 0 };
-
 	if ((json_object_get(item, name) || json_object_get(item, name_b64)) &&
-		!parse_bytes(parser, item, name, name_b64, &key))
+		!parse_bytes(parser, item, name, name_b64, key))
 		return false;
-	*out = (dom_bytes){ key.data, key.size };
-	return key.size <= KEY_SIZE_MAX || reject(parser, STATUS_TOO_LARGE, "\"%s\" exceeds 4 KiB", name);
+	return key->size <= KEY_SIZE_MAX || reject(parser, STATUS_TOO_LARGE, "\"%s\" exceeds 4 KiB", name);
 }
 
-static bool parse_range_flag(
-	struct parser *parser, const json_t *item, const char *name, uint32_t flag, dom_range *range)
+static bool parse_range_flag(struct parser *parser, const json_t *item, const char *name, bool *flag)
 {
 	const json_t *field = json_object_get(item, name);
 
-	range->flags |= json_is_true(field) ? flag : 0;
+	*flag |= json_is_true(field);
 	return !field || json_is_boolean(field) || reject(parser, STATUS_INVALID, "\"%s\" must be true or false", name);
 }
 
@@ -471,22 +465,22 @@ static bool parse_range_flag(
 static bool parse_range(struct parser *parser, json_t *item, bool deletes)
 {
 	struct txn_document *document = parser->document;
-	dom_range *range = realloc(document->ranges, (document->range_count + 1) * sizeof(*range));
+	struct txn_range_query *range = realloc(document->ranges, (document->range_count + 1) * sizeof(*range));
 	const json_t *limit = json_object_get(item, "limit");
 
 	if (!range)
 		return reject(parser, STATUS_NO_MEMORY, "out of memory");
 	document->ranges = range;
 	range += document->range_count++;
-	*range = (dom_range){ .size = sizeof(*range), .flags = deletes ? DOM_RANGE_KEYS_ONLY : 0 };
+	*range = (struct txn_range_query){ .keys_only = deletes };
 	if (!json_is_object(item))
 		return reject(parser, STATUS_INVALID, "must be an object with \"prefix\"");
 	if (!has_only(parser, item, deletes ? RANGE_FIELDS : RANGE_FIELDS ", keys_only") ||
 		!parse_range_key(parser, item, "prefix", "prefix_b64", &range->prefix) ||
 		!parse_range_key(parser, item, "start", "start_b64", &range->start) ||
 		!parse_range_key(parser, item, "end", "end_b64", &range->end) ||
-		!parse_range_flag(parser, item, "reverse", DOM_RANGE_REVERSE, range) ||
-		!parse_range_flag(parser, item, "keys_only", DOM_RANGE_KEYS_ONLY, range))
+		!parse_range_flag(parser, item, "reverse", &range->reverse) ||
+		!parse_range_flag(parser, item, "keys_only", &range->keys_only))
 		return false;
 	if (limit && (json_integer_value(limit) < 1 || json_integer_value(limit) > UINT32_MAX))
 		return reject(parser, STATUS_INVALID, "\"limit\" must be a positive 32-bit integer");
@@ -515,7 +509,7 @@ bool txn_document_has_range(const struct txn_document *document, struct bytes pr
 		if (bytes_equal(document->parts[i].key, prefix))
 			return true;
 	for (uint32_t i = 0; i < document->range_count; i++)
-		if (bytes_equal(bytes_of(document->ranges[i].prefix.data, document->ranges[i].prefix.size), prefix))
+		if (bytes_equal(document->ranges[i].prefix, prefix))
 			return true;
 	return false;
 }

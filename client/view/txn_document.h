@@ -3,10 +3,9 @@
 #ifndef DOMICILE_CLIENT_VIEW_TXN_DOCUMENT_H
 #define DOMICILE_CLIENT_VIEW_TXN_DOCUMENT_H
 
-#include "client/domicile.h"
-#include "wire/txn.h"
+#include "wire/txn_range.h"
 
-enum { TXN_DOCUMENT_KEYS_MAX = 10000 /* In each list. */, TXN_DOCUMENT_WHY_MAX = 320 };
+enum { TXN_DOCUMENT_KEYS_MAX = 10000 /* In each list. */, TXN_DOCUMENT_RANGES_MAX = 100, TXN_DOCUMENT_WHY_MAX = 320 };
 
 struct txn_document {
 	/* Expectations, puts, deletes, then additions. The keys of a read are expectations of 0, and the parts of a
@@ -15,7 +14,8 @@ struct txn_document {
 	uint32_t count;
 	uint32_t alias_count; /* Further parts, after `count`: puts and deletes of the alias `value` of the subject
 				 `key`. */
-	dom_range *ranges;    /* Those that a transaction deletes before its other writes, or the one of a scan. */
+	struct txn_range_query
+		*ranges; /* Those that a transaction deletes before its other writes, or the one of a scan. */
 	uint32_t range_count;
 	uint8_t *additions; /* Holds the values of the additions. */
 	uint64_t ttl_ms;    /* As in dom_options. */

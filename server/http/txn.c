@@ -9,6 +9,7 @@
 
 #include "client/embed.h"
 #include "client/subject/alias.h"
+#include "client/txn/scan.h"
 #include "client/txn/txn.h"
 #include "client/view/json.h"
 #include "client/view/txn_document.h"
@@ -31,8 +32,8 @@ struct txn_request {
 	struct buffer *copy; /* Holds `text` for another thread, or NULL. */
 	enum status parsed;
 	struct txn_document document;
-	dom_txn *txn;			       /* Of a write, until it is committed, or a scan. NULL without memory. */
-	dom_call *deleted[DOM_TXN_RANGES_MAX]; /* The finished scans of the ranges that a write deletes. */
+	dom_txn *txn; /* Of a write, until it is committed, or a scan. NULL without memory. */
+	dom_call *deleted[TXN_DOCUMENT_RANGES_MAX]; /* The finished scans of the ranges that a write deletes. */
 	uint32_t deleted_count;
 	dom_call *call; /* Once it has finished. */
 	char cluster[CLUSTER_NAME_MAX];
@@ -57,7 +58,7 @@ static struct bytes row_key(const dom_call *call, size_t row)
 }
 
 /* The range that is being scanned, or NULL if the request's call is no scan. */
-static const dom_range *current_range(const struct txn_request *asked)
+static const struct txn_range_query *current_range(const struct txn_request *asked)
 {
 	return asked->deleted_count < asked->document.range_count ? &asked->document.ranges[asked->deleted_count]
 								  : NULL;
@@ -147,7 +148,7 @@ static void print_scan(void *arg)
 
 		if (dom_call_is_large(call, i))
 			set(item, "size", json_integer((json_int_t)dom_call_size(call, i)));
-		else if ((current_range(asked)->flags & DOM_RANGE_KEYS_ONLY) == 0)
+		else if (!current_range(asked)->keys_only)
 			set_data(item, "value", "value_b64", bytes_of(value.data, value.size));
 		set(item, "expires_at", json_time_us((uint64_t)dom_call_expires_ms(call, i) * 1000));
 		json_array_append_new(items, item);
@@ -253,14 +254,14 @@ static void answer_out_of_bounds(const struct txn_request *asked, const dom_call
 static struct bytes blamed_key(const struct txn_request *asked, const dom_call *call)
 {
 	const struct txn_document *document = &asked->document;
-	const dom_range *range = current_range(asked);
+	const struct txn_range_query *range = current_range(asked);
 
 	if (range == NULL && row_key(call, 0).size > 0)
 		return row_key(call, 0);
 	if (range == NULL && document->count + document->alias_count > 0)
 		return document->parts[0].key;
 	range = range != NULL ? range : document->ranges;
-	return range != NULL ? bytes_of(range->prefix.data, range->prefix.size) : bytes_of(NULL, 0);
+	return range != NULL ? range->prefix : bytes_of(NULL, 0);
 }
 
 static void charge_keys(const struct txn_request *asked, uint32_t count)
@@ -371,7 +372,7 @@ static dom_call *start_call(struct txn_request *asked, const struct http_request
 		options.traceparent = parent;
 	if (current_range(asked) != NULL) {
 		options.read_for = place;
-		return asked->txn ? dom_txn_scan(asked->txn, current_range(asked), &options) : NULL;
+		return asked->txn ? client_txn_scan(asked->txn, current_range(asked), &options) : NULL;
 	}
 	if (!asked->write || only_expects_ranges(&asked->document)) {
 		options.read_for = place;
@@ -439,11 +440,9 @@ static bool admit(struct txn_request *asked)
 			"see docs/guides/transactions.md");
 	if (status != STATUS_OK)
 		return false;
-	for (uint32_t i = 0; i < document->range_count; i++) {
-		const dom_bytes prefix = document->ranges[i].prefix;
-		if (!auth_allows_key(asked->http, asked->visit, ACCESS_READ, bytes_of(prefix.data, prefix.size)))
+	for (uint32_t i = 0; i < document->range_count; i++)
+		if (!auth_allows_key(asked->http, asked->visit, ACCESS_READ, document->ranges[i].prefix))
 			return false;
-	}
 	if (!asked->write && document->range_count > 0)
 		return true; /* A scan's pending writes are sent nowhere. */
 	uint32_t cost = document->range_count;

@@ -17,18 +17,18 @@ static void check(enum status status, struct txn_document *document, size_t size
 		struct txn_range range;
 		assert(part->kind != TXN_ADD || addition_decode(part->value, &addition));
 		assert(!part->is_range || (txn_range_of(part, &range) && txn_document_has_range(document, part->key)));
-		assert(!part->is_range || i < DOM_TXN_RANGES_MAX);
+		assert(!part->is_range || i < TXN_DOCUMENT_RANGES_MAX);
 		assert(part->key.size >= 1);
 		assert(part->key.size <= KEY_SIZE_MAX);
 		assert(part->expires_us <= LIFE_US_MAX);
 		assert(i == 0 || part->kind >= part[-1].kind);
 	}
-	assert(document->range_count <= DOM_TXN_RANGES_MAX);
+	assert(document->range_count <= TXN_DOCUMENT_RANGES_MAX);
 	for (uint32_t i = 0; status == STATUS_OK && i < document->range_count; i++) {
-		const dom_range *range = &document->ranges[i];
+		const struct txn_range_query *range = &document->ranges[i];
 		assert(range->prefix.size >= 1 && range->prefix.size <= KEY_SIZE_MAX);
 		assert(range->start.size <= KEY_SIZE_MAX && range->end.size <= KEY_SIZE_MAX);
-		assert(txn_document_has_range(document, bytes_of(range->prefix.data, range->prefix.size)));
+		assert(txn_document_has_range(document, range->prefix));
 	}
 	txn_document_free(document);
 }

@@ -11,6 +11,7 @@
 #include "tools/keys/freshness.h"
 #include "tools/cli/output.h"
 #include "tools/cli/session.h"
+#include "client/txn/scan.h"
 #include "client/txn/txn.h"
 #include "client/view/judge.h"
 #include "client/view/txn_document.h"
@@ -33,7 +34,7 @@ struct txn_call {
 	struct txn_document document; /* From --file. */
 	const struct txn_part *parts; /* One of those two. */
 	uint32_t count;
-	dom_call *deleted[DOM_TXN_RANGES_MAX]; /* The scans of the document's ranges. */
+	dom_call *deleted[TXN_DOCUMENT_RANGES_MAX]; /* The scans of the document's ranges. */
 	dom_call *call;
 };
 
@@ -149,7 +150,7 @@ static int end(struct txn_call *call, const struct invocation *invocation, int c
 
 	if (call->call != NULL)
 		dom_call_free(call->call);
-	for (uint32_t i = 0; i < DOM_TXN_RANGES_MAX; i++)
+	for (uint32_t i = 0; i < TXN_DOCUMENT_RANGES_MAX; i++)
 		dom_call_free(call->deleted[i]);
 	session_close(&call->session);
 	kept = freshness_end(&call->freshness, invocation);
@@ -182,8 +183,7 @@ static struct txn_part part_at(const struct txn_call *call, uint32_t at)
 
 	if (at < count)
 		return call->parts[at];
-	const dom_bytes prefix = call->document.ranges[at - count].prefix;
-	return (struct txn_part){ .kind = TXN_DELETE, .key = bytes_of(prefix.data, prefix.size) };
+	return (struct txn_part){ .kind = TXN_DELETE, .key = call->document.ranges[at - count].prefix };
 }
 
 static int dry(struct txn_call *call)
@@ -309,7 +309,7 @@ static bool delete_ranges(struct txn_call *call, dom_txn *txn)
 	options.timeout_ms = call->options.timeout_ms;
 	options.policy = call->options.policy;
 	for (uint32_t i = 0; i < call->document.range_count; i++) {
-		dom_call *scan = dom_txn_scan(txn, &call->document.ranges[i], &options);
+		dom_call *scan = client_txn_scan(txn, &call->document.ranges[i], &options);
 
 		if (scan == NULL || dom_call_wait(scan) != DOM_OK) {
 			call->call = scan;
