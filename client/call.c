@@ -171,7 +171,7 @@ void call_end(struct dom_call *call, enum status status, const char *message)
 	list_remove(&call->link);
 	call->status = public_status(status);
 	if (status == STATUS_RESIDENCY_REFUSED ||
-		(status == STATUS_QUORUM_UNAVAILABLE && map_has_unplaced_policy(router_map(client->router))))
+		(status == STATUS_QUORUM_UNAVAILABLE && map_has_policy_awaiting_nodes(router_map(client->router))))
 		fetch_doubted(client);
 	if (call->kind->ended)
 		call->kind->ended(call, status);

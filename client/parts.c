@@ -269,7 +269,7 @@ static void check_placed(struct dom_call *call, const uint64_t policies[], unsig
 	char why[ROUTER_WHY_MAX];
 	struct router_target target;
 	for (unsigned i = 0; i < count && !call->erases && call->parts->failed == STATUS_OK; i++) {
-		if (policy_is_unplaced(map, policies[i]))
+		if (policy_awaits_nodes(map, policies[i]))
 			parts_fail(call, NULL, router_locate(call->client->router, policies[i], 0, &target, why), why);
 		else if (policy_is_wholly_awaited(map, policies[i]))
 			parts_fail(call, NULL, STATUS_QUORUM_UNAVAILABLE,

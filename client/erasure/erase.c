@@ -529,10 +529,10 @@ static void begin(struct dom_call *call, struct erase *erase)
 	struct erase_target target = { 0 };
 	uint32_t unplaced = 0;
 
-	if (map_has_unplaced_policy(map) && !find_policies(call, erase, &target))
+	if (map_has_policy_awaiting_nodes(map) && !find_policies(call, erase, &target))
 		return;
 	for (uint32_t i = 0; i < target.policy_count; i++)
-		unplaced += policy_is_unplaced(map, target.policies[i]);
+		unplaced += policy_awaits_nodes(map, target.policies[i]);
 	if (unplaced > 0 && unplaced == target.policy_count)
 		start_purge(call, erase);
 	else if (unplaced == 0 || spans_shards(call, erase))

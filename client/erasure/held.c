@@ -23,7 +23,7 @@ uint64_t unplaced_home_named(const struct cluster_map *map, const char *name)
 {
 	const struct policy *policy = map_policy_by_name(map, name);
 
-	return policy != NULL && policy_is_unplaced(map, policy->id) ? policy->id : 0;
+	return policy != NULL && policy_awaits_nodes(map, policy->id) ? policy->id : 0;
 }
 
 static void start_purge(struct dom_call *call, struct holding *holding)
@@ -56,7 +56,7 @@ static void step(struct dom_call *call)
 
 	if (purge == NULL) {
 		start_purge(call, holding);
-	} else if (purge->done && !policy_is_unplaced(router_map(call->client->router), holding->home)) {
+	} else if (purge->done && !policy_awaits_nodes(router_map(call->client->router), holding->home)) {
 		call_end(call, STATUS_BUSY, "the subject's home has just returned; retry");
 	} else if (purge->done && purge->status == DOM_OK && !holding->has_entry) {
 		call_end(call, STATUS_NOT_FOUND, "the subject has no home");
@@ -110,10 +110,10 @@ static uint64_t writable_home(const struct dom_call *call, bool (*is_missing)(co
 static bool continues(struct dom_call *call, enum status status)
 {
 	const bool has_entry = status == STATUS_QUORUM_UNAVAILABLE;
-	const uint64_t home = status == STATUS_NOT_FOUND ? writable_home(call, policy_is_unplaced)
+	const uint64_t home = status == STATUS_NOT_FOUND ? writable_home(call, policy_awaits_nodes)
 			      : has_entry		 ? call->run.operation.target.policy
 							 : 0;
-	const bool is_held = policy_is_unplaced(router_map(call->client->router), home);
+	const bool is_held = policy_awaits_nodes(router_map(call->client->router), home);
 
 	if (!is_held && (status != STATUS_NOT_FOUND || writable_home(call, policy_is_awaited) == 0))
 		return false;

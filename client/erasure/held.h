@@ -1,4 +1,4 @@
-/* Erasing what lives in a policy that is waiting for its nodes (policy_is_unplaced()). There is nothing to delete, so
+/* Erasing what lives in a policy that is waiting for its nodes (policy_awaits_nodes()). There is nothing to delete, so
  * the erasure is only a purge, whose nodes have meta hold the record. The same goes for a subject that can only be in
  * the backups of an awaited home, whose shards keep the record. Runs on the loop. */
 #ifndef DOMICILE_CLIENT_ERASURE_HELD_H

@@ -314,12 +314,17 @@ static uint64_t give_up_ns(const struct purge *purge)
 	return at_ns;
 }
 
+/* Whether the erasure ends once meta holds its record. */
+static bool is_only_held(const struct purge *purge)
+{
+	return purge->no_wait && policy_awaits_nodes(router_map(purge->router), purge->query.home);
+}
+
 static void finish(struct purge *purge)
 {
 	struct erase_backups target;
-	const bool only_held = purge->no_wait && policy_is_unplaced(router_map(purge->router), purge->query.home);
 
-	if (only_held || purge->ignores_targets || !receipt_unexcluded(&purge->receipt, &target)) {
+	if (is_only_held(purge) || purge->ignores_targets || !receipt_unexcluded(&purge->receipt, &target)) {
 		end_with_receipt(purge, STATUS_OK);
 		return;
 	}
@@ -352,12 +357,19 @@ static bool needs_voucher(const struct purge *purge)
 	       receipt_unexcluded(&purge->receipt, &target);
 }
 
+/* A held record does not wait for fenced nodes, which never answer. */
 static bool all_answered(const struct purge *purge)
 {
-	for (uint32_t i = 0; i < purge->receipt.request.node_count; i++)
-		if (purge->nodes[i].due_ns != UINT64_MAX)
+	bool any = false;
+
+	for (uint32_t i = 0; i < purge->receipt.request.node_count; i++) {
+		if (purge->nodes[i].due_ns == UINT64_MAX)
+			any = true;
+		else if (!is_only_held(purge) ||
+			 !map_node_lost(router_map(purge->router), purge->receipt.request.nodes[i].id))
 			return false;
-	return true;
+	}
+	return any;
 }
 
 /* When the next poll is due that is not due yet, or `until_ns` if that is earlier. */

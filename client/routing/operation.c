@@ -421,7 +421,7 @@ static struct operation_action go_on(struct operation_machine *operation, uint64
 	enum status status = settle(operation);
 	if (operation->target.shard != former_shard)
 		operation->unknowns = 0;
-	if (status == STATUS_QUORUM_UNAVAILABLE && !map_has_unplaced_policy(router_map(operation->router))) {
+	if (status == STATUS_QUORUM_UNAVAILABLE && !map_has_policy_awaiting_nodes(router_map(operation->router))) {
 		remember(operation, status,
 			bytes_text(router_epoch(operation->router) == 0 ? "no cluster map is known yet"
 									: "the policy has no shards yet"));

@@ -7,6 +7,7 @@
 
 #include "base/text.h"
 #include "client/routing/router_internal.h"
+#include "policy/map/inventory.h"
 #include "policy/map/reach.h"
 #include "policy/signed/verify.h"
 #include "policy/map/resolve.h"
@@ -307,10 +308,10 @@ enum status router_may_write_for(
 static enum status target_shard(const struct cluster_map *map, uint64_t policy_id, const struct map_shard *shard,
 	struct router_target *target, char why[ROUTER_WHY_MAX])
 {
-	if (!shard) {
+	if (!shard || (map->inventory->policy_count > 0 && policy_awaits_nodes(map, policy_id))) {
 		const struct policy *policy = map_policy_find(map, policy_id);
 		say(why, (const char *[]){ "policy ", policy ? policy->name : "(deleted)",
-				 policy_is_unplaced(map, policy_id) ? POLICY_UNPLACED_TEXT : " has no shards yet",
+				 policy_awaits_nodes(map, policy_id) ? POLICY_UNPLACED_TEXT : " has no shards yet",
 				 NULL });
 		return STATUS_QUORUM_UNAVAILABLE;
 	}

@@ -70,7 +70,7 @@ static enum status read_binding(struct operation_machine *operation)
 	const struct policy *policy = map_policy_by_name(map, flow->asked.home);
 	if (!policy || !subject_may_live_in(binding, policy->id))
 		return subject_unknown_home(operation);
-	if (flow->asked.task == SUBJECT_TASK_MOVE && policy_is_unplaced(map, policy->id))
+	if (flow->asked.task == SUBJECT_TASK_MOVE && policy_awaits_nodes(map, policy->id))
 		return subject_end(operation, STATUS_QUORUM_UNAVAILABLE,
 			(const char *[]){ "policy ", policy->name, POLICY_UNPLACED_TEXT, NULL })
 			.status;
@@ -745,7 +745,7 @@ struct subject_next subject_failed(struct operation_machine *operation, enum sta
 			       : end_as_told(status);
 	if (operation->step == STEP_JOB && is_refusal(status))
 		return subject_task_job(operation, NULL, now_ns);
-	if (operation->step == STEP_JOB && policy_is_unplaced(router_map(operation->router), flow->visited))
+	if (operation->step == STEP_JOB && policy_awaits_nodes(router_map(operation->router), flow->visited))
 		return subject_task_job(operation, &(struct message_reply){ .status = STATUS_NOT_FOUND }, now_ns);
 	if (status == STATUS_UNKNOWN_OUTCOME)
 		return subject_step(operation, STEP_CONFIRM, 0, now_ns);

@@ -200,12 +200,16 @@ void backup_findings_of_setup(const struct cluster_map *map, json_t *items)
 		add_advice(items,
 			json_string("this new cluster has a predecessor's backups, and starts none of its own"),
 			"its first backup would hide them",
-			"restore them with `domctl cluster restore` or `domctl backup restore`, or start afresh with "
-			"`domctl backup create`");
+			map_has_unfilled_policy(map) ? unfilled_fix(map)
+						     : "restore them with `domctl cluster restore` or `domctl backup "
+						       "restore`, or start afresh with "
+						       "`domctl backup create`");
 	if (has_schedule(&map->backup) && backup_schedule_hold_of(map) == BACKUP_HOLD_RESTORE_FAILED)
 		add_advice(items, json_string("the schedules start no backup, because the last restore failed"),
 			"a first backup of this cluster would hide the backup that has the missing keys",
-			"run the restore again, or accept its result with `domctl backup create`");
+			map_has_unfilled_policy(map)
+				? unfilled_fix(map)
+				: "run the restore again, or accept its result with `domctl backup create`");
 }
 
 void backup_findings_of_inventory(const struct cluster_map *map, json_t *items)

@@ -335,7 +335,8 @@ static void writability(struct diagnosis *diagnosis)
 
 	if (obstacle != NULL)
 		advise(diagnosis, VERDICT_UNAVAILABLE, json_string("no key can be written"),
-			json_string(obstacle->reason), obstacle->fix);
+			json_string(obstacle->reason),
+			map_has_unfilled_policy(diagnosis->map) ? unfilled_fix(diagnosis->map) : obstacle->fix);
 }
 
 static bool region_is_down(const struct region_health *region)

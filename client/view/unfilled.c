@@ -4,13 +4,29 @@
 #include <stdio.h>
 
 #include "base/text.h"
+#include "policy/backup/need.h"
 #include "policy/map/inventory.h"
+#include "policy/map/reach.h"
 #include "policy/map/restore_table.h"
 #include "policy/restore/unfilled.h"
 
 enum { NAMES_SHOWN = 4 };
 
-bool unfilled_problem(const struct cluster_map *map, char out[UNFILLED_PROBLEM_MAX])
+static bool is_left_unplaced(const struct cluster_map *map, const struct policy *policy)
+{
+	return map_feature(map, FEATURE_UNFILLED) && policy_is_unplaced(map, policy->id) &&
+	       !policy_is_unfilled(map, policy->name) && backup_need_of(map, policy->id) != BACKUP_NEED_NONE;
+}
+
+const struct policy *unplaced_policy(const struct cluster_map *map)
+{
+	for (const struct policy *at = map->policies; at < map->policies + map->policy_count; at++)
+		if (is_left_unplaced(map, at))
+			return at;
+	return NULL;
+}
+
+static bool name_unfilled(const struct cluster_map *map, char out[UNFILLED_PROBLEM_MAX])
 {
 	char buffer[NAMES_SHOWN * (POLICY_NAME_MAX + 2)];
 	struct text names;
@@ -40,13 +56,31 @@ bool unfilled_problem(const struct cluster_map *map, char out[UNFILLED_PROBLEM_M
 	return true;
 }
 
+bool unfilled_problem(const struct cluster_map *map, char out[UNFILLED_PROBLEM_MAX])
+{
+	if (name_unfilled(map, out))
+		return true;
+	const struct policy *unplaced = unplaced_policy(map);
+
+	if (unplaced != NULL)
+		snprintf(out, UNFILLED_PROBLEM_MAX, "policy %s has no shards", unplaced->name);
+	return unplaced != NULL;
+}
+
 void unfilled_advise(const struct cluster_map *map, json_t *unavailable)
 {
 	char problem[UNFILLED_PROBLEM_MAX];
 
-	if (unfilled_problem(map, problem))
+	if (name_unfilled(map, problem))
 		json_array_append_new(unavailable,
 			json_pack("{ss ss ss ss}", "urgency", "unavailable", "what", problem, "why",
 				"a policy refuses reads and writes, and is not backed up, until its keys are restored",
 				"do", unfilled_fix(map)));
+	for (const struct policy *at = map->policies; at < map->policies + map->policy_count; at++)
+		if (is_left_unplaced(map, at))
+			json_array_append_new(unavailable,
+				json_pack("{ss so ss ss}", "urgency", "unavailable", "what",
+					json_sprintf("policy %s has no shards", at->name), "why",
+					"the restore found too few nodes for it, so it refuses reads and writes", "do",
+					UNPLACED_FIX));
 }

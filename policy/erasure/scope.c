@@ -297,7 +297,7 @@ static bool must_confirm(
 const struct policy *erase_unplaced_policy(const struct cluster_map *map, const struct erase_request *request)
 {
 	for (uint32_t i = 0; i < request->policy_count; i++)
-		if (policy_is_unplaced(map, request->policies[i].id))
+		if (policy_awaits_nodes(map, request->policies[i].id))
 			return map_policy_find(map, request->policies[i].id);
 	return NULL;
 }
@@ -316,6 +316,14 @@ static void plan_nodes(const struct cluster_map *map, struct erase_request *requ
 			request->nodes[at] = request->nodes[at - 1];
 		request->nodes[at] = (struct erase_node){ node->id, bytes_text(node->place.text) };
 	}
+}
+
+static bool has_only_lost_nodes(const struct cluster_map *map, const struct erase_request *request)
+{
+	for (uint32_t i = 0; i < request->node_count; i++)
+		if (!map_node_lost(map, request->nodes[i].id))
+			return false;
+	return true;
 }
 
 bool erase_request_matches(const struct cluster_map *map, const struct erase_request *request)
@@ -475,7 +483,7 @@ enum status erase_plan(const struct cluster_map *map, const struct erase_target 
 	request->last_move = last_move_of(map, request, last_rebind);
 	plan_nodes(map, request, false, false);
 	/* Some node must hand meta the record. */
-	const bool with_meta = request->node_count == 0 && erase_unplaced_policy(map, request) != NULL;
+	const bool with_meta = has_only_lost_nodes(map, request) && erase_unplaced_policy(map, request) != NULL;
 	const bool with_lost = !target->no_receipt && lost_changes_concern(map, request);
 
 	if (with_lost || with_meta)

@@ -194,7 +194,11 @@ struct change_info {
 	/* A finalization step is done for one node or target. */ \
 	X(CHANGE_UNIT_FINALIZED, 44, BODY(finalized, finalized_codec), .feature = FEATURE_FINALIZATION_STEPS, \
 		.node_at = ID_AT(finalized.node), .proposers = CHANGE_BY_ITS_NODE, \
-		.traits = CHANGE_NEVER_SIGNED | CHANGE_MAY_LAG | CHANGE_KEEPS_RULES | CHANGE_KEEPS_SHARD_ORDER)
+		.traits = CHANGE_NEVER_SIGNED | CHANGE_MAY_LAG | CHANGE_KEEPS_RULES | CHANGE_KEEPS_SHARD_ORDER) \
+	/* CHANGE_SHARD_RECOVER for a shard that starts without its keys. */ \
+	X(CHANGE_SHARD_START_EMPTY, 45, BODY(recovered_shard, codec_u64), .feature = FEATURE_UNFILLED, \
+		.shard_at = ID_AT(recovered_shard), \
+		.proposers = CHANGE_BY_ADMIN, .traits = CHANGE_HAS_AWAY | CHANGE_NEVER_SIGNED)
 /* clang-format on */
 
 enum change_kind {

@@ -1,4 +1,4 @@
-/* The erasure records that meta holds for unplaced policies (policy_is_unplaced()), until their shards have taken them.
+/* The erasure records that meta holds for policies without nodes (policy_awaits_nodes()), until their shards have them.
  * They are in the maps of meta and the nodes, but not in those of clients or backups. Only
  * replication/meta/restore/held.c changes them. Pure. */
 #ifndef DOMICILE_POLICY_MAP_HELD_H

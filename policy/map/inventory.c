@@ -175,12 +175,16 @@ void inherited_policy_codec(struct codec codec, struct inherited_policy *policy,
 	codec_u64(codec, &policy->holders);
 	if (level >= FEATURE_UNFILLED)
 		CODEC_FLAGS(codec, &policy->unrestored, &policy->begun, &policy->awaited, &policy->is_home,
-			&policy->unfilled, &policy->given_up);
+			&policy->unfilled, &policy->given_up, &policy->emptied);
 	else
 		CODEC_FLAGS(codec, &policy->unrestored, &policy->begun, &policy->awaited, &policy->is_home);
 	CODEC_CHECK(codec, !policy->unfilled || (policy->unrestored && policy->awaited));
 	CODEC_CHECK(codec, !policy->given_up || !policy->unrestored);
 	CODEC_RAW(codec, policy->cluster);
+	if (level >= FEATURE_UNFILLED && policy->emptied)
+		codec_u64(codec, &policy->emptied_epoch);
+	if (level >= FEATURE_UNFILLED && (policy->emptied || policy->given_up))
+		codec_u64(codec, &policy->intact_backup);
 }
 
 void pending_feed_codec(struct codec codec, struct pending_feed *feed)

@@ -28,10 +28,20 @@ struct inherited_policy {
 	bool awaited;	  /* With `unrestored`: `cluster restore` means to bring it back. See awaited.h. */
 	bool is_home;	  /* A subject binding of an ancestor had it among its homes. */
 	uint8_t cluster[LINEAGE_ID_SIZE]; /* The ancestor whose backups have those keys, or this cluster. */
-	/* Level 5. A successor inherits neither. */
+	/* Level 5. A successor inherits none of these. */
 	bool unfilled; /* With `awaited`: the policy does not serve. See policy/restore/unfilled.h. */
 	bool given_up; /* Without `unrestored`: the operator has given up its keys. */
+	bool emptied;  /* A shard has started empty, and its keys are neither restored nor given up. */
+	/* With `emptied`: a restore counts only if it began to write in a later epoch. */
+	uint64_t emptied_epoch;
+	/* With `emptied`, or with `given_up` after a loss: this cluster's backups with a higher ID lack the keys. */
+	uint64_t intact_backup;
 };
+
+static inline bool inherited_policy_lacks_keys(const struct inherited_policy *policy)
+{
+	return policy->unrestored || policy->given_up || policy->emptied;
+}
 
 /* A predecessor's feed. It becomes a lost feed of this cluster in the change that binds its first key. */
 struct pending_feed {
@@ -43,7 +53,7 @@ struct inventory {
 	uint32_t target_count, policy_count, feed_count, held_count;
 	uint32_t target_max, policy_max, feed_max, held_max;
 	struct absent_target *targets;
-	struct inherited_policy *policies; /* Without absent targets, only those that are unrestored or given up. */
+	struct inherited_policy *policies; /* Without absent targets, only those that lack keys. */
 	struct pending_feed *feeds;
 	struct held_record *held;	/* By rising version. See held.h. */
 	struct removed_targets removed; /* Also in a cluster without ancestors. inventory_codec() leaves it out. */

@@ -3,6 +3,8 @@
 
 #include <string.h>
 
+#include "policy/map/inventory.h"
+
 unsigned reach_at(const struct policy *policy, const struct site *site)
 {
 	const bool reads = policy_may_read(policy, site);
@@ -110,15 +112,47 @@ bool policy_is_unplaced(const struct cluster_map *map, uint64_t policy)
 	return rules != NULL && !policy_is_closed(map, rules);
 }
 
+static bool has_only_lost_copies(const struct cluster_map *map, const struct map_shard *shard)
+{
+	for (unsigned i = 0; i < shard->replica_count; i++)
+		if (shard->replicas[i].role == ROLE_VOTER && !map_node_lost(map, shard->replicas[i].node))
+			return false;
+	for (unsigned i = 0; i < shard->wanted_count; i++)
+		if (shard->wanted[i].role == ROLE_VOTER && !map_node_lost(map, shard->wanted[i].node))
+			return false;
+	return true;
+}
+
+static bool is_stranded(const struct cluster_map *map, uint64_t id)
+{
+	const struct policy *policy = map->inventory->policy_count > 0 ? map_policy_find(map, id) : NULL;
+	const struct inherited_policy *entry = policy != NULL ? inventory_policy_by_name(map, policy->name) : NULL;
+	uint32_t count = 0;
+
+	if (entry == NULL || !entry->unfilled || policy_is_closed(map, policy))
+		return false;
+	const struct map_shard *shards = map_shards_of(map, id, &count);
+
+	for (uint32_t i = 0; i < count; i++)
+		if (!map_shard_empty(&shards[i]) && !has_only_lost_copies(map, &shards[i]))
+			return false;
+	return true;
+}
+
+bool policy_awaits_nodes(const struct cluster_map *map, uint64_t policy)
+{
+	return is_stranded(map, policy) || policy_is_unplaced(map, policy);
+}
+
 bool policy_lacks_shards(const struct cluster_map *map, const struct policy *policy)
 {
 	return policy_is_abandoned(map, policy) || policy_is_unplaced(map, policy->id);
 }
 
-bool map_has_unplaced_policy(const struct cluster_map *map)
+bool map_has_policy_awaiting_nodes(const struct cluster_map *map)
 {
 	for (uint32_t i = 0; i < map->policy_count; i++) {
-		if (policy_is_unplaced(map, map->policies[i].id))
+		if (policy_awaits_nodes(map, map->policies[i].id))
 			return true;
 	}
 	return false;

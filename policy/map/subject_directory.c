@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "policy/map/jurisdiction.h"
+#include "policy/map/reach.h"
 #include "policy/rules_internal.h"
 
 enum { STEM_MAX = 40, COPIES_WANTED = 3 };
@@ -146,16 +147,11 @@ static void limit_copies(struct policy *policy, const struct policy *previous)
 	}
 }
 
-bool subject_directory_rules(const struct cluster_map *map, const struct policy *const homes[], unsigned count,
+/* Completes a policy that has only its places and copies. */
+static void follow_homes(const struct cluster_map *map, const struct policy *const homes[], unsigned count,
 	const struct policy *previous, struct policy *policy)
 {
-	*policy = (struct policy){ .erase_within_s = ERASE_WITHIN_S_MAX };
-	const unsigned nodes = choose_regions(map, homes, count, &policy->store_in);
-	if (nodes == 0)
-		return false;
-	choose_copies(policy, nodes);
-	if (map_feature(map, FEATURE_JURISDICTIONS))
-		limit_copies(policy, previous);
+	policy->erase_within_s = ERASE_WITHIN_S_MAX;
 	for (unsigned i = 0; i < count; i++) {
 		/* The nodes of a home write entries too, when they move or erase a subject. */
 		allow_all(&policy->write_from, &homes[i]->write_from);
@@ -175,7 +171,43 @@ bool subject_directory_rules(const struct cluster_map *map, const struct policy 
 		policy->reads = previous != NULL ? previous->reads : (uint8_t)READS_LOCAL;
 	policy_complete(policy, FIELD_STORE_IN | FIELD_COPIES | FIELD_SPREAD | FIELD_COPY_IN | FIELD_READ_FROM |
 					FIELD_WRITE_FROM | FIELD_TRANSIT | FIELD_ERASE_WITHIN | FIELD_READS);
+}
+
+bool subject_directory_rules(const struct cluster_map *map, const struct policy *const homes[], unsigned count,
+	const struct policy *previous, struct policy *policy)
+{
+	*policy = (struct policy){ 0 };
+	const unsigned nodes = choose_regions(map, homes, count, &policy->store_in);
+	if (nodes == 0)
+		return false;
+	choose_copies(policy, nodes);
+	if (map_feature(map, FEATURE_JURISDICTIONS))
+		limit_copies(policy, previous);
+	follow_homes(map, homes, count, previous, policy);
 	return true;
+}
+
+bool subject_directory_is_generated(const struct cluster_map *map, const struct policy *const homes[], unsigned count,
+	const struct policy *directory)
+{
+	struct policy generated = { .store_in = directory->store_in };
+
+	for (unsigned i = 0; i < directory->store_in.count; i++) {
+		const struct map_region *region = map_region_at(map, directory->store_in.at[i].text);
+		bool is_of_home = false;
+
+		for (unsigned j = 0; region != NULL && j < count; j++)
+			is_of_home |= policy_may_store(homes[j], &region->site) ||
+				      region_may_store(map, (uint32_t)(region - map->regions), homes[j]);
+		if (!is_of_home)
+			return false;
+	}
+	choose_copies(&generated, directory->copies);
+	if (generated.spread == SPREAD_REGION && directory->copies < generated.copies)
+		limit_copies(&generated, NULL);
+	follow_homes(map, homes, count, directory, &generated);
+	memcpy(generated.name, directory->name, sizeof(generated.name));
+	return policy_equal(&generated, directory);
 }
 
 bool subject_directory_needs_writes(

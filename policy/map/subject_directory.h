@@ -13,6 +13,9 @@ void subject_directory_name(struct bytes prefix, unsigned attempt, char name[POL
  * `previous` is the directory that it replaces, or NULL. Returns false if no active node may store any of the homes. */
 bool subject_directory_rules(const struct cluster_map *map, const struct policy *const homes[], unsigned count,
 	const struct policy *previous, struct policy *policy) MUST;
+/* Whether subject_directory_rules() made these rules for the homes, on whatever nodes the cluster had then. */
+bool subject_directory_is_generated(const struct cluster_map *map, const struct policy *const homes[], unsigned count,
+	const struct policy *directory);
 
 /* Whether the region must be able to write to the home's directory, because it writes or stores the home's subjects. */
 bool subject_directory_needs_writes(

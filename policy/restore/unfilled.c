@@ -50,6 +50,13 @@ bool policy_is_given_up(const struct cluster_map *map, const char *name)
 	return policy != NULL && policy->given_up;
 }
 
+bool policy_is_emptied(const struct cluster_map *map, const char *name)
+{
+	const struct inherited_policy *policy = inventory_policy_by_name(map, name);
+
+	return policy != NULL && policy->emptied;
+}
+
 bool policy_is_lost(const struct cluster_map *map, const char *name)
 {
 	const struct inherited_policy *policy = inventory_policy_by_name(map, name);

@@ -21,6 +21,9 @@ bool policy_is_unfilled(const struct cluster_map *map, const char *name);
 bool map_has_unfilled_policy(const struct cluster_map *map);
 /* Whether the operator has given up the predecessor's keys of the policy, and no restore has written them since. */
 bool policy_is_given_up(const struct cluster_map *map, const char *name);
+/* Whether a shard of the policy has started empty, and its keys have been neither restored nor given up since. That
+ * alone does not stop it from serving. */
+bool policy_is_emptied(const struct cluster_map *map, const char *name);
 /* Whether the cluster has lost the policy's keys with its own nodes, and has neither restored them nor given them up.
  */
 bool policy_is_lost(const struct cluster_map *map, const char *name);

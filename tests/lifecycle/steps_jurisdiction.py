@@ -105,8 +105,7 @@ def retire_jurisdiction(world: World, subjects: str = "moved") -> None:
         empty_new_home(world, subjects)
         policies = {name: features.home("eu", "fra") if name == NEW_HOME else features.policy(PLAIN_POLICIES[name])
                     for name in leaving}
-        # A generated directory follows its homes only if the file has their binding.
-        apply_rules(site, {"policies": policies, "bindings": {"cust/": features.subject_binding(model.rules.homes)}})
+        apply_rules(site, {"policies": policies})
         settle(site)
         remove_target(world)
         remove_region(world)

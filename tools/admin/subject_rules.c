@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "policy/map/reach.h"
 #include "policy/map/subject.h"
 #include "policy/map/subject_binding.h"
 #include "policy/map/subject_directory.h"
@@ -76,14 +77,13 @@ static void choose_name(const struct cluster_map *map, const struct change *chan
 	memcpy(binding->policy, name, strlen(name) + 1);
 }
 
-static bool has_generated_name(const struct change_binding *binding)
+static bool is_generated_name(struct bytes prefix, const char *name)
 {
 	char first[POLICY_NAME_MAX];
 
-	subject_directory_name(prefix_of(binding), 1, first);
+	subject_directory_name(prefix, 1, first);
 	const size_t size = strlen(first);
-	return strncmp(binding->policy, first, size) == 0 &&
-	       strspn(binding->policy + size, "-0123456789") == strlen(binding->policy + size);
+	return strncmp(name, first, size) == 0 && strspn(name + size, "-0123456789") == strlen(name + size);
 }
 
 static bool homes_change(const struct cluster_map *map, const struct map_binding *stored, const struct homes *homes)
@@ -106,7 +106,7 @@ static void add_directory(const struct cluster_map *map, struct change *change, 
 
 	if (stored && stored->subject != SUBJECT_NONE) {
 		snprintf(binding->policy, sizeof(binding->policy), "%s", policy_name_of(map, stored->directory));
-		if (!has_generated_name(binding) || !homes_change(map, stored, &homes))
+		if (!is_generated_name(prefix_of(binding), binding->policy) || !homes_change(map, stored, &homes))
 			return;
 	} else {
 		choose_name(map, change, binding);
@@ -117,6 +117,74 @@ static void add_directory(const struct cluster_map *map, struct change *change, 
 	memcpy(policy->name, binding->policy, sizeof(policy->name));
 	policy->line = binding->line;
 	change->policy_count++;
+}
+
+/* Whether the map has it as a subject binding, and the change does not list it. */
+static bool is_left_out(const struct change *change, const struct map_binding *stored)
+{
+	if (stored->subject == SUBJECT_NONE)
+		return false;
+	for (uint32_t i = 0; i < change->binding_count; i++)
+		if (!change->bindings[i].exact &&
+			bytes_equal(prefix_of(&change->bindings[i]), bytes_of(stored->prefix, stored->prefix_size)))
+			return false;
+	return true;
+}
+
+/* With `change`, as they will be after it. */
+static struct homes stored_homes(
+	const struct cluster_map *map, const struct change *change, const struct map_binding *stored)
+{
+	struct homes homes = { .count = stored->among_count };
+
+	for (unsigned i = 0; i < homes.count; i++) {
+		homes.at[i] = map_policy_find(map, stored->among[i]);
+		if (change != NULL)
+			homes.at[i] = policy_after(map, change, homes.at[i]->name);
+	}
+	return homes;
+}
+
+/* Closing a home must be possible while its nodes are lost, so that moves nothing. */
+static bool gets_new_places(const struct cluster_map *map, const struct policy *before, const struct policy *after)
+{
+	struct policy moved = *before;
+
+	moved.store_in = after->store_in;
+	moved.never_in = after->never_in;
+	moved.read_from = after->read_from;
+	moved.write_from = after->write_from;
+	moved.transit = after->transit;
+	moved.erase_within_s = after->erase_within_s;
+	return !policy_equal(before, &moved) && !policy_only_closes(map, after);
+}
+
+static bool has_other_use(const struct cluster_map *map, const struct map_binding *stored)
+{
+	for (const struct map_binding *at = map->bindings; at < map->bindings + map->binding_count; at++)
+		if (at != stored && binding_uses_policy(at, stored->directory))
+			return true;
+	return subject_may_live_in(stored, stored->directory);
+}
+
+/* Without the binding, the file cannot say that the directory is generated. One that anybody has written or edited is
+ * therefore left alone, whatever its name. */
+static void update_directory(const struct cluster_map *map, struct change *change, const struct map_binding *stored)
+{
+	const struct homes before = stored_homes(map, NULL, stored), after = stored_homes(map, change, stored);
+	const struct policy *directory = map_policy_find(map, stored->directory), *moved = NULL;
+	struct policy *policy = &change->policies[change->policy_count];
+
+	for (unsigned i = 0; i < after.count; i++)
+		moved = gets_new_places(map, before.at[i], after.at[i]) ? after.at[i] : moved;
+	if (moved == NULL || defined_by(change, directory->name) || has_other_use(map, stored) ||
+		!is_generated_name(bytes_of(stored->prefix, stored->prefix_size), directory->name) ||
+		!subject_directory_is_generated(map, before.at, before.count, directory) ||
+		!subject_directory_rules(map, after.at, after.count, directory, policy))
+		return;
+	memcpy(policy->name, directory->name, sizeof(policy->name));
+	policy->line = moved->line;
+	change->policy_count += !policy_equal(policy, directory);
 }
 
 static bool lacks_directory(const struct change_binding *binding)
@@ -130,6 +198,8 @@ void subject_rules_add_directories(const struct cluster_map *map, struct change 
 
 	for (uint32_t i = 0; i < change->binding_count; i++)
 		capacity += lacks_directory(&change->bindings[i]);
+	for (uint32_t i = 0; i < map->binding_count; i++)
+		capacity += map->bindings[i].subject != SUBJECT_NONE;
 	struct policy *policies = calloc(capacity, sizeof(*policies));
 	if (!policies)
 		abort();
@@ -139,6 +209,9 @@ void subject_rules_add_directories(const struct cluster_map *map, struct change 
 	for (uint32_t i = 0; i < change->binding_count; i++)
 		if (lacks_directory(&change->bindings[i]))
 			add_directory(map, change, &change->bindings[i]);
+	for (uint32_t i = 0; i < map->binding_count; i++)
+		if (is_left_out(change, &map->bindings[i]))
+			update_directory(map, change, &map->bindings[i]);
 }
 
 int subject_rules_check_exact_key(const struct session *session, struct bytes key)
@@ -173,20 +246,37 @@ int subject_rules_check_file(const struct session *session, const struct policy_
 	return EXIT_OK;
 }
 
+static void warn_of_gap(
+	const struct cluster_map *map, const struct policy *directory, const struct policy *home, unsigned line)
+{
+	const struct map_region *region = directory ? subject_directory_gap(map, directory, home) : NULL;
+
+	if (region)
+		fprintf(stderr,
+			"warning: line %u: policy %s is used from %s, which may not look up or change homes; "
+			"add that region to read_from and write_from of policy %s\n",
+			line, home->name, region->name, directory->name);
+}
+
 static void warn_of_gaps(
 	const struct cluster_map *map, const struct change *change, const struct change_binding *binding)
 {
-	const struct policy *directory = policy_after(map, change, binding->policy);
 	const struct homes homes = homes_after(map, change, binding);
 
-	for (unsigned i = 0; directory && i < homes.count; i++) {
-		const struct map_region *region = subject_directory_gap(map, directory, homes.at[i]);
+	for (unsigned i = 0; i < homes.count; i++)
+		warn_of_gap(map, policy_after(map, change, binding->policy), homes.at[i], binding->line);
+}
 
-		if (region)
-			fprintf(stderr,
-				"warning: line %u: policy %s is used from %s, which may not look up or change homes; "
-				"add that region to read_from and write_from of policy %s\n",
-				binding->line, homes.at[i]->name, region->name, directory->name);
+static void warn_of_changed_homes(
+	const struct cluster_map *map, const struct change *change, const struct map_binding *stored)
+{
+	const struct policy *directory = policy_after(map, change, policy_name_of(map, stored->directory));
+
+	for (unsigned i = 0; i < stored->among_count; i++) {
+		const struct policy *home = defined_by(change, policy_name_of(map, stored->among[i]));
+
+		if (home)
+			warn_of_gap(map, directory, home, home->line);
 	}
 }
 
@@ -195,6 +285,9 @@ void subject_rules_warn(const struct cluster_map *map, const struct change *chan
 	for (uint32_t i = 0; i < change->binding_count; i++)
 		if (change->bindings[i].subject != SUBJECT_NONE)
 			warn_of_gaps(map, change, &change->bindings[i]);
+	for (uint32_t i = 0; i < map->binding_count; i++)
+		if (is_left_out(change, &map->bindings[i]))
+			warn_of_changed_homes(map, change, &map->bindings[i]);
 }
 
 bool subject_rules_active(const struct cluster_map *map, const struct binding_text *wanted)

@@ -7,6 +7,7 @@
 #include "tools/cli/session.h"
 
 /* Names a directory in each subject binding that has none, and appends the policies to create or update for them.
+ * It also updates the generated directory of a binding that the change lacks, if one of its homes gets new places.
  * Replaces change->policies with an array that the caller frees. */
 void subject_rules_add_directories(const struct cluster_map *map, struct change *change);
 

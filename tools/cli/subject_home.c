@@ -11,6 +11,7 @@
 #include "policy/map/awaited.h"
 #include "policy/map/reach.h"
 #include "policy/map/subject.h"
+#include "policy/restore/unfilled.h"
 #include "tools/cli/errors.h"
 
 int subject_home_named(
@@ -104,7 +105,7 @@ int subject_home_for_write(const struct session *session, struct bytes key, cons
 
 int subject_home_check_placed(const struct session *session, const struct policy *policy, const char *what)
 {
-	if (policy == NULL || !policy_is_unplaced(session->map, policy->id))
+	if (policy == NULL || !policy_awaits_nodes(session->map, policy->id))
 		return EXIT_OK;
 	return fail(session->invocation, "DOM-Q001", what, "start them, and run `domctl cluster restore` again",
 		"policy %s is waiting for its nodes", policy->name);
@@ -116,8 +117,7 @@ int subject_check_homes_restored(const struct session *session, struct bytes key
 
 	if (awaited == NULL)
 		return EXIT_OK;
-	return fail(session->invocation, "DOM-Q001", what,
-		"finish `domctl cluster restore`, or give the policy up with `domctl restore cancel --policy`",
+	return fail(session->invocation, "DOM-Q001", what, unfilled_fix(session->map),
 		"policy %s" AWAITED_HOME_TEXT "subject", awaited);
 }
 

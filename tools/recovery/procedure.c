@@ -388,10 +388,12 @@ static bool confirms_alias_hints(const struct cluster_map *map, uint64_t group)
 enum recorded_targets { ALL_TARGETS, ONLY_HOMES };
 
 /* From here on the decision stands, even if this process ends. */
-static bool record_loss(struct recovery *recovery, uint64_t shard)
+static bool record_loss(struct recovery *recovery, uint64_t shard, bool empty)
 {
 	struct change change = { .kind = CHANGE_SHARD_RECOVER, .recovered_shard = shard };
 	char why[RECOVERY_TEXT_MAX];
+	if (empty && map_feature(recovery->map, FEATURE_UNFILLED))
+		change.kind = CHANGE_SHARD_START_EMPTY;
 	for (unsigned i = 0; i < recovery->lost.count && i < MAP_NODES_MAX; i++)
 		change.away[change.away_count++] = recovery->lost.ids[i];
 	const enum status status = recovery->io.change(recovery->io.arg, &change, why);
@@ -403,7 +405,7 @@ static bool record_in_meta(struct recovery *recovery, enum recorded_targets whic
 	for (size_t i = 0; i < recovery->target_count; i++) {
 		const uint64_t shard = recovery->targets[i].group;
 		if ((which == ALL_TARGETS || confirms_alias_hints(recovery->map, shard)) &&
-			!record_loss(recovery, shard))
+			!record_loss(recovery, shard, recovery->targets[i].empty))
 			return false;
 	}
 	return true;
@@ -657,7 +659,7 @@ bool recovery_run(struct recovery *recovery)
 
 bool recovery_fence(struct recovery *recovery)
 {
-	return check_lost_are_silent(recovery) && record_loss(recovery, 0) && fence_lost_nodes(recovery);
+	return check_lost_are_silent(recovery) && record_loss(recovery, 0, false) && fence_lost_nodes(recovery);
 }
 
 void recovery_free(struct recovery *recovery)

@@ -283,7 +283,7 @@ static int give_up_policy(struct session *session, const char *name)
 	struct backup_change change = { .action = BACKUP_GIVE_UP_POLICY };
 	struct change_answer answer;
 
-	if (policy == NULL || !policy->unrestored)
+	if (policy == NULL || !(policy->unrestored || policy->emptied))
 		return fail(session->invocation, "DOM-M001", failure, "`domctl status` lists those that are",
 			"no policy '%s' is waiting to be restored", name);
 	memcpy(change.give_up_policy.name, policy->name, sizeof(policy->name));

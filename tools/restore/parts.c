@@ -9,8 +9,10 @@
 #include "policy/backup/need.h"
 #include "policy/map/reach.h"
 #include "policy/map/subject_binding.h"
+#include "policy/restore/unfilled.h"
 #include "tools/restore/choice.h"
 #include "tools/restore/omissions.h"
+#include "tools/restore/outdated.h"
 #include "tools/cli/errors.h"
 #include "tools/transfer/timestamp.h"
 
@@ -424,6 +426,27 @@ static bool is_archived(const struct cluster_map *rules, const struct policy *po
 	return false;
 }
 
+/* A backup, a time or a target on the command line accepts an older state. A restore that is complete makes an unfilled
+ * policy serve, so only that is refused. */
+static int check_current(const struct choice *choice, const struct restore_point *point)
+{
+	const char *policy = point->source.policy;
+	char why[OUTDATED_TEXT_MAX], what[POLICY_NAME_MAX + 64], fix[BACKUP_TARGET_NAME_MAX + 128];
+
+	if (choice->backup != NULL || choice->to_us != 0 || choice->target != NULL ||
+		!choice_is_outdated(choice, choice->plan->rules, policy, why))
+		return EXIT_OK;
+	snprintf(what, sizeof(what), "the newest backup of policy %s is missing", policy);
+	if (!policy_is_unfilled(choice->plan->session.map, policy) ||
+		choice->plan->request.selection.scope != RESTORE_ALL) {
+		fprintf(stderr, "warning: %s; %s\n", what, why);
+		return EXIT_OK;
+	}
+	snprintf(fix, sizeof(fix), "mount the current volume, or accept the older state with `--target %s --to latest`",
+		point->source.target);
+	return fail(choice->invocation, "DOM-B021", what, fix, "%s", why);
+}
+
 /* Sets *end if the policy can be restored. */
 static int choose_policy(const struct choice *choice, const struct policy *policy, struct timeline_end *end)
 {
@@ -432,7 +455,9 @@ static int choose_policy(const struct choice *choice, const struct policy *polic
 	if (point != NULL && point->kind == RESTORE_POINT_HERE) {
 		*end = (struct timeline_end){ point, !is_archived(choice->plan->rules, policy),
 			choice->to_us != 0 ? choice->to_us << BACKUP_VERSION_SHIFT : point->source.version };
-		return choice->to != NULL ? EXIT_OK : check_damage(choice, point->source.backup);
+		const int code = choice->to != NULL ? EXIT_OK : check_damage(choice, point->source.backup);
+
+		return code == EXIT_OK ? check_current(choice, point) : code;
 	}
 	if (!is_optional(choice, policy) &&
 		(choice_names_policy(choice, policy->name) ||

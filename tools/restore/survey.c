@@ -8,6 +8,7 @@
 #include "tools/cli/advice.h"
 #include "tools/cli/errors.h"
 #include "tools/restore/choice.h"
+#include "tools/restore/outdated.h"
 #include "tools/restore/predecessor.h"
 #include "tools/restore/settings.h"
 
@@ -42,16 +43,36 @@ static bool is_superseded(const struct choice *choice, const struct restore_sour
 	return false;
 }
 
+static void note_missing_backups(const struct choice *choice, struct restore_survey *survey)
+{
+	const struct cluster_map *map = choice->plan->session.map, *rules = survey->rules;
+	char why[OUTDATED_TEXT_MAX];
+
+	for (const struct restore_point *at = choice->points; at < choice->points + choice->count; at++) {
+		if (at->kind != RESTORE_POINT_ELSEWHERE || is_superseded(choice, &at->source))
+			continue;
+		const struct backup_target *attached = choice_attached_target(choice, rules, at->source.target);
+
+		if (attached == NULL || json_object_get(survey->unread, attached->name) != NULL)
+			set(survey->elsewhere, at->source.policy, json_string(at->source.target));
+	}
+	/* An old copy also lacks the policies that are newer than it. */
+	if (memcmp(map->cluster, rules->cluster, sizeof(map->cluster)) == 0)
+		rules = map;
+	for (const struct policy *at = rules->policies; at < rules->policies + rules->policy_count; at++)
+		if (choice_is_outdated(choice, rules, at->name, why))
+			set(survey->outdated, at->name, json_string(why));
+}
+
 static int read_points(struct choice *choice, struct restore_survey *survey)
 {
 	const struct restore_point *newest = NULL;
 
 	for (const struct restore_point *at = choice->points; at < choice->points + choice->count; at++) {
-		if (at->kind == RESTORE_POINT_ELSEWHERE && !is_superseded(choice, &at->source))
-			set(survey->elsewhere, at->source.policy, json_string(at->source.target));
 		if (at->kind != RESTORE_POINT_HERE)
 			continue;
-		set(survey->policies, at->source.policy, json_true());
+		if (at == timeline_last(&choice->timeline, at->source.policy))
+			set(survey->policies, at->source.policy, json_string(at->source.target));
 		if (newest == NULL || at->through > newest->through)
 			newest = at;
 	}
@@ -64,9 +85,11 @@ static int read_points(struct choice *choice, struct restore_survey *survey)
 	const int code = choice_fetch_rules(choice, &source, &survey->rules);
 
 	/* Damaged settings stop a restore that needs them, which then says so. */
-	if (code == EXIT_OK)
-		take_newest_map(choice->plan, &source, survey);
-	return code;
+	if (code != EXIT_OK)
+		return code;
+	take_newest_map(choice->plan, &source, survey);
+	note_missing_backups(choice, survey);
+	return EXIT_OK;
 }
 
 int restore_survey(const struct invocation *invocation, struct restore_survey *survey)
@@ -75,9 +98,10 @@ int restore_survey(const struct invocation *invocation, struct restore_survey *s
 	struct choice choice = { .plan = &plan, .invocation = invocation, .to = "latest", .tolerant = true };
 	int code = session_open_with_map(&plan.session, invocation, AS_ADMIN);
 
-	*survey = (struct restore_survey){
-		.policies = json_object(), .elsewhere = json_object(), .unread = json_object()
-	};
+	*survey = (struct restore_survey){ .policies = json_object(),
+		.elsewhere = json_object(),
+		.outdated = json_object(),
+		.unread = json_object() };
 	if (code == EXIT_OK) {
 		availability_survey(&plan.session, &plan.availability);
 		code = choice_list_points(&choice);
@@ -132,6 +156,7 @@ void restore_survey_free(struct restore_survey *survey)
 	free(survey->inheritance.data);
 	json_decref(survey->policies);
 	json_decref(survey->elsewhere);
+	json_decref(survey->outdated);
 	json_decref(survey->unread);
 	*survey = (struct restore_survey){ 0 };
 }

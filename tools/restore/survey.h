@@ -12,10 +12,11 @@ enum { RESTORE_COMMAND_MAX = 3072 };
 
 struct restore_survey {
 	struct cluster_map *rules; /* The newest map that was archived; at the start of its own allocation. */
-	json_t *policies;	   /* Has a member for each policy with a backup in a readable target. */
-	json_t *elsewhere;	  /* For each policy whose newest backup is in none of those, the target that has it. */
-	json_t *unread;		  /* For each target that cannot be read, the cause. */
-	struct lineage ancestors; /* What a restore of them would add to the cluster's lineage. */
+	json_t *policies;	   /* For each policy with a backup in a readable target, that of its last state. */
+	json_t *elsewhere; /* For each policy whose newest backup is in an absent or unread target, that target. */
+	json_t *outdated;  /* For each policy whose newest backup is missing from a readable target, a text. */
+	json_t *unread;	   /* For each target that cannot be read, the cause. */
+	struct lineage ancestors;	/* What a restore of them would add to the cluster's lineage. */
 	struct owned_bytes inheritance; /* What it would add to the inventory: the lists of `rules`, encoded. */
 };
 

@@ -376,7 +376,7 @@ static bool may_write_missing_home(const struct subject_command *command)
 	struct site site;
 
 	for (unsigned i = 0; i < binding->among_count && map_site(map, &command->session.place, &site); i++)
-		if ((policy_is_unplaced(map, binding->among[i]) || policy_is_awaited(map, binding->among[i])) &&
+		if ((policy_awaits_nodes(map, binding->among[i]) || policy_is_awaited(map, binding->among[i])) &&
 			policy_may_write(map_policy_find(map, binding->among[i]), &site))
 			return true;
 	return false;
@@ -399,7 +399,7 @@ static int erase(struct subject_command *command)
 	code = wait_for_job(command, NULL, true, "the erasure is queued, but its end was not seen");
 	/* The directory keeps the entry of a subject whose home is waiting for its nodes. */
 	const struct policy *home = reported_home(command);
-	const bool is_held = home != NULL && policy_is_unplaced(command->session.map, home->id);
+	const bool is_held = home != NULL && policy_awaits_nodes(command->session.map, home->id);
 
 	if (code == EXIT_OK && dom_call_subject_state(command->call) != DOM_SUBJECT_NONE && !is_held)
 		code = fail(command->invocation, "DOM-P004", "the subject still exists",

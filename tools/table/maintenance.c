@@ -30,7 +30,7 @@ FLAG(schedule_erase, "erase-within", 0, FLAG_TEXT, "DURATION|off",
 	"delete backups that may hold erased data within this time, despite --keep (default off)");
 FLAG(restore_target, "target", 0, FLAG_TEXT, "NAME", "read only this target (default: all)");
 FLAG(restore_policy, "policy", 0, FLAG_TEXT, "POLICY", "restore only this policy; repeatable");
-FLAG(given_up_policy, "policy", 0, FLAG_TEXT, "POLICY", "stop waiting for a predecessor's policy to be restored");
+FLAG(given_up_policy, "policy", 0, FLAG_TEXT, "POLICY", "give up the keys of a policy that is not restored");
 FLAG(restore_prefix, "prefix", 0, FLAG_TEXT, "PREFIX", "restore only the keys with this prefix");
 FLAG(restore_subject, "subject", 0, FLAG_TEXT, "SUBJECT", "restore only this subject");
 FLAG(restore_to, "to", 0, FLAG_TEXT, "TIME", "restore the state at an RFC 3339 time, 'DURATION ago' or latest");

@@ -127,6 +127,45 @@ static const char *unread_holder(const struct cluster_map *map, const struct res
 	return NULL;
 }
 
+/* The restore of what the target has of the policy: its last archived state, or else its newest backup. */
+static struct invocation *accepting_line(
+	const struct recovery *recovery, const struct restore_survey *survey, const char *policy, bool archived)
+{
+	static char history[2 * LABEL_BYTES + 1];
+	struct invocation *invocation = command_line(recovery, "backup", "restore");
+
+	hex_encode(history, sizeof(history), bytes_of(survey->rules->cluster, LABEL_BYTES));
+	if (archived)
+		add_flag(invocation, "to", "latest");
+	add_flag(invocation, "target", json_string_value(json_object_get(survey->policies, policy)));
+	add_flag(invocation, "policy", policy);
+	if (memcmp(survey->rules->cluster, recovery->up.session.map->cluster, LINEAGE_ID_SIZE) != 0)
+		add_flag(invocation, "history", history);
+	return invocation;
+}
+
+static json_t *explain_outdated(
+	const struct recovery *recovery, const struct restore_survey *survey, const char *policy)
+{
+	const char *why = json_string_value(json_object_get(survey->outdated, policy));
+	char command[RESTORE_COMMAND_MAX];
+
+	if (json_object_get(survey->policies, policy) == NULL)
+		return json_sprintf("%s; mount the current volume, or as a last resort give the policy up with `domctl "
+				    "restore cancel --policy %s`",
+			why, policy);
+	struct invocation *trial = accepting_line(recovery, survey, policy, true);
+
+	/* Nodes that have gone on writing to the old copy leave a hole in its history of the rules. */
+	trial->quiet = trial->dry_run = true;
+	const bool archived =
+		restore_check_plan(trial) == EXIT_OK || strcmp(recovery->last.error->code, "DOM-B020") != 0;
+
+	return json_sprintf("%s; mount the current volume, or accept %s with `%s`, and repeat the erasures since", why,
+		archived ? "that state" : "the copy's last backup",
+		restore_command_text(accepting_line(recovery, survey, policy, archived), NULL, command));
+}
+
 /* Says why not, for a policy that is missing. */
 static bool may_restore(struct recovery *recovery, const struct restore_survey *survey, const char *policy)
 {
@@ -138,6 +177,10 @@ static bool may_restore(struct recovery *recovery, const struct restore_survey *
 	json_object_del(recovery->without_backup, policy);
 	if (unread != NULL) {
 		set(recovery->policy_problems, policy, json_sprintf("it waits for target %s", unread));
+		return false;
+	}
+	if (json_object_get(survey->outdated, policy) != NULL) {
+		set(recovery->policy_problems, policy, explain_outdated(recovery, survey, policy));
 		return false;
 	}
 	if (json_object_get(survey->policies, policy) == NULL) {
@@ -440,6 +483,7 @@ static void restore_own(struct recovery *recovery, json_t *policies)
 	if (code == EXIT_OK && memcmp(survey.rules->cluster, own, LINEAGE_ID_SIZE) != 0) {
 		json_object_clear(survey.policies);
 		json_object_clear(survey.elsewhere);
+		json_object_clear(survey.outdated);
 	}
 	for (size_t i = json_array_size(policies); i-- > 0;) {
 		const char *policy = json_string_value(json_array_get(policies, i));
@@ -483,7 +527,8 @@ static bool has_stopped(const struct cluster_map *map, const struct backup_strea
 
 	return stream->id == 0 && stream->last != 0 && target->archive && target->schedule.every_s == 0 &&
 	       backup_target_takes(map, policy, target) && !policy_is_unfilled(map, policy->name) &&
-	       !policy_is_given_up(map, policy->name) && !policy_lacks_shards(map, policy);
+	       !policy_is_given_up(map, policy->name) && !policy_is_emptied(map, policy->name) &&
+	       !policy_lacks_shards(map, policy);
 }
 
 void recovery_resume_archives(struct recovery *recovery)

@@ -4,7 +4,9 @@
 
 #include "client/view/names.h"
 #include "client/view/restore.h"
+#include "client/view/unfilled.h"
 #include "policy/map/inventory.h"
+#include "policy/map/reach.h"
 #include "policy/map/restore_table.h"
 #include "policy/map/subject_binding.h"
 #include "policy/restore/unfilled.h"
@@ -63,7 +65,7 @@ static void add_judgement(struct report *report)
 			add(report, "region", report->map->regions[i].name, MISSING,
 				region->is_down ? "it is down" : "it has no node yet");
 	}
-	if (health->verdict_if_filled == VERDICT_WELL && health->unseen == 0)
+	if (health->verdict_if_filled == VERDICT_WELL && health->unseen == 0 && unplaced_policy(report->map) == NULL)
 		return;
 	size = snprintf(detail, sizeof(detail), "%s: %s", verdict_text(health->verdict), health->problem);
 	if (health->unseen > 0)
@@ -182,13 +184,36 @@ static void add_unseen_shards(const struct report *report, const struct policy *
 				detail[0] != '\0' ? "; " : "", unseen, shards));
 }
 
+/* The command does not restore it unasked, since it serves, and a restore undoes the deletions since the backup. */
+static void add_emptied_policy(struct report *report, const char *name)
+{
+	struct restore_source source = { .backup = inventory_policy_by_name(report->map, name)->intact_backup };
+	char label[RESTORE_LABEL_MAX], detail[2 * POLICY_NAME_MAX + 320];
+
+	memcpy(source.cluster, report->map->cluster, sizeof(source.cluster));
+	snprintf(detail, sizeof(detail),
+		"shards of it were started empty; %s with `domctl backup restore %s --policy %s --wait`, which also "
+		"brings back keys deleted since, or keep it as it is with `domctl restore cancel --policy %s`",
+		source.backup != 0 ? "fill them" : "if you have an earlier backup, fill them",
+		source.backup != 0 ? restore_label(&source, label) : "BACKUP", name, name);
+	add(report, "policy", name, MISSING, detail);
+}
+
 static void compare_policy(struct report *report, const char *name, const struct policy *then)
 {
-	if (policy_is_given_up(report->map, name)) {
-		add(report, "policy", name, CHANGED, "it was given up, so its keys are not restored");
+	const struct policy *now = map_policy_by_name(report->map, name);
+
+	if (policy_is_emptied(report->map, name) && !lacks_policy(report, name)) {
+		add_emptied_policy(report, name);
 		return;
 	}
-	const struct policy *now = map_policy_by_name(report->map, name);
+	if (policy_is_given_up(report->map, name) && json_object_get(report->recovery->blocked, name) == NULL) {
+		add(report, "policy", name, CHANGED,
+			now != NULL && policy_is_unplaced(report->map, now->id)
+				? "it was given up, and has no shards; " UNPLACED_FIX
+				: "it was given up, so its keys are not restored");
+		return;
+	}
 	const bool lacks = lacks_policy(report, name);
 	const bool same = now != NULL && then != NULL && policy_equal(now, then);
 	json_t *item = add(report, "policy", name,
@@ -216,7 +241,7 @@ static void compare_policies(struct report *report)
 	for (uint32_t i = 0; report->then != NULL && i < report->then->policy_count; i++)
 		compare_policy(report, report->then->policies[i].name, &report->then->policies[i]);
 	for (uint32_t i = 0; i < lacking->policy_count; i++)
-		if (lacking->policies[i].unrestored || lacking->policies[i].given_up)
+		if (inherited_policy_lacks_keys(&lacking->policies[i]))
 			compare_policy(report, lacking->policies[i].name, NULL);
 }
 

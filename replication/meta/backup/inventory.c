@@ -337,6 +337,39 @@ bool meta_inventory_note_recovery(struct cluster_map *map, uint64_t policy)
 	return true;
 }
 
+/* 0 if the policy has none. */
+static uint64_t newest_backup_of(const struct cluster_map *map, const struct policy *policy)
+{
+	uint32_t count;
+	const struct backup_stream *streams = backup_streams_of(&map->backup, policy->id, &count);
+	uint64_t newest = 0;
+
+	for (uint32_t i = 0; i < count; i++)
+		newest = streams[i].last > newest ? streams[i].last : newest;
+	return newest;
+}
+
+/* A full inventory must not stop the recovery of a shard. */
+void meta_inventory_mark_emptied(struct cluster_map *map, const struct policy *policy)
+{
+	struct inherited_policy *entry = find_policy(map, policy->name);
+
+	assert(map_feature(map, FEATURE_UNFILLED));
+	if (backup_need_of(map, policy->id) != BACKUP_NEED_KEYS ||
+		(entry == NULL && map->inventory->policy_count == map->inventory->policy_max))
+		return;
+	if (entry == NULL) {
+		entry = add_policy(map, policy->name, inventory_holders_of(map, policy->name));
+		memcpy(entry->cluster, map->cluster, sizeof(entry->cluster));
+	}
+	/* UF2: every backup of an unfilled policy is intact, even one that a recovered meta has forgotten. */
+	if (!entry->emptied)
+		entry->intact_backup = entry->unfilled ? map->id_next - 1 : newest_backup_of(map, policy);
+	entry->emptied = true;
+	entry->emptied_epoch = map->epoch + 1;
+	map->restores->has_lost_policy = true;
+}
+
 /* `cluster restore` would find the shards lost, and mark the policy again. A closed policy never gets new shards. */
 static bool check_has_new_shards(const struct cluster_map *map, const char *name, struct meta_result *result)
 {
@@ -377,7 +410,7 @@ bool meta_inventory_give_up_policy(
 {
 	const char *name = request->name;
 
-	if (!inventory_policy_is_unrestored(map, name))
+	if (!inventory_policy_is_unrestored(map, name) && !policy_is_emptied(map, name))
 		return meta_refuse(result, STATUS_NOT_FOUND, 0, TEXTS("no policy ", name, " is waiting to be restored"),
 			TEXTS("`domctl status` lists those that are"));
 	if (!meta_restore_check_unused(map, NULL, name, result) || !check_has_new_shards(map, name, result))
@@ -427,9 +460,12 @@ void meta_inventory_settle(struct cluster_map *map, const struct change *change)
 	uint32_t kept = 0;
 
 	for (uint32_t i = 0; i < inventory->policy_count; i++) {
-		restoring |= inventory->policies[i].unrestored;
-		if (inventory->policies[i].unrestored || inventory->policies[i].given_up || inventory->target_count > 0)
-			inventory->policies[kept++] = inventory->policies[i];
+		struct inherited_policy *policy = &inventory->policies[i];
+
+		restoring |= policy->unrestored;
+		policy->emptied = policy->emptied && map_policy_by_name(map, policy->name) != NULL;
+		if (inherited_policy_lacks_keys(policy) || inventory->target_count > 0)
+			inventory->policies[kept++] = *policy;
 	}
 	inventory->policy_count = kept;
 	if (restoring && change_has_trait(change->kind, CHANGE_KEEPS_RULES))
@@ -459,10 +495,11 @@ void meta_inventory_assert_invariants(const struct cluster_map *map)
 		const struct inherited_policy *policy = &inventory->policies[i];
 
 		assert(policy->holders >> inventory->target_count == 0);
-		assert(policy->unrestored || policy->given_up || inventory->target_count > 0);
+		assert(inherited_policy_lacks_keys(policy) || inventory->target_count > 0);
 		assert(!policy->unfilled || (policy->unrestored && policy->awaited));
 		assert(!policy->given_up || !policy->unrestored);
-		assert(map_feature(map, FEATURE_UNFILLED) || !(policy->unfilled || policy->given_up));
+		assert(map_feature(map, FEATURE_UNFILLED) ||
+			!(policy->unfilled || policy->given_up || policy->emptied));
 	}
 	assert(!map->restores->all_unfilled || (map->restores->awaits_restore && map_feature(map, FEATURE_UNFILLED)));
 	for (uint32_t i = 0; i < inventory->feed_count; i++)

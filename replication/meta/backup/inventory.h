@@ -17,6 +17,8 @@ bool meta_inventory_mark_lost_policy(struct cluster_map *map, const struct backu
 	bool dry_run, struct meta_result *result);
 /* A shard of the policy is being recovered. Returns whether that changed the map. */
 bool meta_inventory_note_recovery(struct cluster_map *map, uint64_t policy);
+/* A shard of the policy is about to start empty. */
+void meta_inventory_mark_emptied(struct cluster_map *map, const struct policy *policy);
 
 void meta_inventory_remove_target(struct cluster_map *map, const struct absent_target *target);
 void meta_inventory_target_attached(struct cluster_map *map, const struct backup_target *target);

@@ -61,7 +61,8 @@ static bool apply_shard_recover(
 	struct cluster_map *map, const struct change *change, struct meta_result *result, bool *changed)
 {
 	struct map_node *marked[MAP_NODES_MAX];
-	const bool only_fences = change->recovered_shard == 0 && map_feature(map, FEATURE_UNFILLED);
+	const bool empties = change->kind == CHANGE_SHARD_START_EMPTY;
+	const bool only_fences = !empties && change->recovered_shard == 0 && map_feature(map, FEATURE_UNFILLED);
 	if (!only_fences && map_shard_find(map, change->recovered_shard) == NULL)
 		return meta_refuse(result, STATUS_NOT_FOUND, 0,
 			TEXTS("there is no shard ", meta_number(change->recovered_shard).text),
@@ -76,7 +77,11 @@ static bool apply_shard_recover(
 	const bool is_home = !only_fences && note_recovered_home(map, change->recovered_shard);
 	const bool is_directory =
 		!only_fences && meta_inventory_note_recovery(map, map_shard_find(map, change->recovered_shard)->policy);
-	*changed = abort_moves(map, change->recovered_shard, change->now_us) || is_home || is_directory || count > 0;
+	if (empties)
+		meta_inventory_mark_emptied(
+			map, map_policy_find(map, map_shard_find(map, change->recovered_shard)->policy));
+	*changed = abort_moves(map, change->recovered_shard, change->now_us) || is_home || is_directory || empties ||
+		   count > 0;
 	if (count > 0)
 		meta_replace_lost(map, marked[0]->id, change->now_us);
 	for (unsigned i = 0; i < count; i++)
@@ -139,4 +144,11 @@ static const struct level_refusal below_level = {
 	.names_level = true,
 };
 
+static const struct level_refusal below_empty_level = {
+	.status = STATUS_UNSUPPORTED,
+	.reason = "recording that a shard starts empty requires feature level 5",
+	.fix = META_FINALIZE_UPGRADE,
+};
+
 META_HANDLER(CHANGE_SHARD_RECOVER, apply_shard_recover, .below_level = &below_level);
+META_HANDLER(CHANGE_SHARD_START_EMPTY, apply_shard_recover, .below_level = &below_empty_level);

@@ -3,14 +3,21 @@
 
 #include "policy/map/inventory.h"
 #include "policy/map/reach.h"
+#include "policy/map/restore_table.h"
 #include "replication/meta/meta_internal.h"
+
+/* Otherwise the map's encoding has no room for the records. */
+static bool has_inventory(const struct cluster_map *map)
+{
+	return map->lineage.count > 0 || map->restores->has_lost_policy;
+}
 
 static bool apply_hold(struct cluster_map *map, const struct change *change, struct meta_result *result, bool *changed)
 {
 	struct inventory *inventory = map->inventory;
 	struct held_record record = change->held;
 
-	if (map->lineage.count == 0 || !policy_is_unplaced(map, record.policy))
+	if (!has_inventory(map) || !policy_awaits_nodes(map, record.policy))
 		return meta_refuse(result, STATUS_CONFLICT, 0, TEXTS("the policy is not waiting for its nodes"),
 			TEXTS("record the erasure in its shards"));
 	*changed = !held_records_contain(map, &record);
@@ -80,7 +87,7 @@ void meta_held_assert_invariants(const struct cluster_map *map)
 {
 	const struct inventory *inventory = map->inventory;
 
-	assert(inventory->held_count == 0 || map->lineage.count > 0);
+	assert(inventory->held_count == 0 || has_inventory(map));
 	for (uint32_t i = 0; i < inventory->held_count; i++) {
 		const struct held_record *record = &inventory->held[i];
 

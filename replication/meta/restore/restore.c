@@ -147,7 +147,7 @@ void meta_restore_release_policy(struct cluster_map *map, const char *name, bool
 {
 	const struct inherited_policy *found = inventory_policy_by_name(map, name);
 
-	assert(found != NULL && (found->unrestored || is_restored));
+	assert(found != NULL && (found->unrestored || found->emptied || is_restored));
 	struct inherited_policy *policy = &map->inventory->policies[found - map->inventory->policies];
 	const bool was_lost = policy_is_lost(map, name);
 
@@ -157,6 +157,19 @@ void meta_restore_release_policy(struct cluster_map *map, const char *name, bool
 	policy->given_up = !is_restored && map_feature(map, FEATURE_UNFILLED);
 	if (was_lost)
 		meta_note_repair(map);
+	if (!policy->given_up)
+		return;
+	if (!policy->emptied)
+		policy->intact_backup = map->id_next - 1;
+	policy->emptied = false;
+}
+
+/* Whether the cluster took the backup after the keys were gone. */
+static bool is_after_loss(
+	const struct cluster_map *map, const struct restore_source *source, const struct inherited_policy *policy)
+{
+	return (policy->emptied || policy->given_up) && source->backup > policy->intact_backup &&
+	       memcmp(source->cluster, map->cluster, sizeof(map->cluster)) == 0;
 }
 
 /* Call it when a part begins to write, and when it ends. */
@@ -165,12 +178,21 @@ static void note_in_inventory(
 {
 	const struct inherited_policy *found = inventory_policy_by_name(map, part->source.policy);
 
-	if (found == NULL || record->request.mode != RESTORE_WRITE || record->request.selection.scope != RESTORE_ALL ||
-		!has_keys_of(map, part->source.cluster, found))
+	if (found == NULL || record->request.mode != RESTORE_WRITE || record->request.selection.scope != RESTORE_ALL)
 		return;
 	struct inherited_policy *policy = &map->inventory->policies[found - map->inventory->policies];
+	const bool is_complete = part->progress.state == RESTORE_COMPLETE &&
+				 part->progress.counts[RESTORE_REFUSED] == 0 &&
+				 (!policy->emptied || part->epoch > policy->emptied_epoch);
+	const bool is_intact = !is_after_loss(map, &part->source, policy);
 
-	if (part->progress.state == RESTORE_COMPLETE && part->progress.counts[RESTORE_REFUSED] == 0)
+	if (is_complete && is_intact &&
+		(memcmp(part->source.cluster, map->cluster, sizeof(map->cluster)) == 0 ||
+			lineage_find(&map->lineage, part->source.cluster) != NULL))
+		policy->emptied = false;
+	if (!has_keys_of(map, part->source.cluster, policy))
+		return;
+	if (is_complete && (is_intact || policy->unrestored))
 		meta_restore_release_policy(map, policy->name, true);
 	policy->begun = policy->unrestored;
 }

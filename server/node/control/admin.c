@@ -117,7 +117,7 @@ static enum status attest_authority(const struct cluster_map *map, const struct 
  * rises past him. The autopilot's polls tell about the nodes that this one does not watch. */
 void admin_name_away(const struct node *node, struct change *change)
 {
-	if (change->kind == CHANGE_SHARD_RECOVER)
+	if (change->kind == CHANGE_SHARD_RECOVER || change->kind == CHANGE_SHARD_START_EMPTY)
 		return; /* The administrator has named them. */
 	if (change->kind == CHANGE_APPLY && change->plan != 0 && map_feature(node->map, FEATURE_APPLY_AWAY))
 		return; /* The client has named them, and the plan's ID covers them. */

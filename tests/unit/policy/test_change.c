@@ -179,7 +179,7 @@ static void random_change(struct prng *prng, uint8_t kind, struct whole *out)
 		change->move.phase = (uint8_t)prng_below(prng, PHASE_ABORT + 1);
 	}
 	if ((kind >= CHANGE_NODE_STATE && kind <= CHANGE_NODE_REMOVE) || kind == CHANGE_REBALANCE ||
-		kind == CHANGE_FEATURE_LEVEL || kind == CHANGE_SHARD_RECOVER)
+		kind == CHANGE_FEATURE_LEVEL || kind == CHANGE_SHARD_RECOVER || kind == CHANGE_SHARD_START_EMPTY)
 		while (change->away_count < MAP_NODES_MAX && prng_below(prng, 4) != 0)
 			change->away[change->away_count++] = prng_next(prng);
 	if (kind == CHANGE_ALIAS_SECRET)
@@ -202,7 +202,7 @@ static void random_change(struct prng *prng, uint8_t kind, struct whole *out)
 		random_bytes(prng, (uint8_t *)&change->decision + offsetof(struct decision, epoch),
 			sizeof(struct decision) - offsetof(struct decision, epoch));
 	}
-	if (kind == CHANGE_SHARD_RECOVER)
+	if (kind == CHANGE_SHARD_RECOVER || kind == CHANGE_SHARD_START_EMPTY)
 		change->recovered_shard = prng_next(prng);
 	if (kind == CHANGE_CANCEL)
 		change->cancelled_operation = prng_next(prng);

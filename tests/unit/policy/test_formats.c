@@ -376,7 +376,7 @@ static void test_map_with_inventory(void **state)
 	map->feeds[0].lost = true;
 	FILL(map->lineage.at, map->lineage.count, { "a", "first", 11, 12, 13 });
 	FILL(inventory->targets, inventory->target_count, { "u", "file:///u", { "us" }, "print", "identity" });
-	FILL(inventory->policies, inventory->policy_count, { "p", 1, true, true, false, true, "a", false, false });
+	FILL(inventory->policies, inventory->policy_count, { "p", 1, true, true, false, true, "a", false, false, false, 0, 0 });
 	FILL(inventory->feeds, inventory->feed_count, { { FEED }, "p" });
 	FILL(inventory->removed.at, inventory->removed.count,
 		{ "r", "print", "identity", "history", 15, 16, 19, true });
@@ -385,7 +385,7 @@ static void test_map_with_inventory(void **state)
 	map->feature_level = FEATURE_UNFILLED;
 	FILL(inventory->policies, inventory->policy_count,
 		{ .name = "p", .unrestored = true, .awaited = true, .unfilled = true },
-		{ .name = "q", .given_up = true });
+		{ .name = "q", .given_up = true, .emptied = true, .emptied_epoch = 20, .intact_backup = 21 });
 	map->restores->awaits_restore = map->restores->all_unfilled = true;
 	golden_check("map-with-unfilled-policy", &map_block_format, &block, false);
 	map->lineage.count = 0;
@@ -506,6 +506,7 @@ static void test_changes(void **state)
 	CHANGE("record-hold", CHANGE_RECORD_HOLD, .held = { 11, { 12, 13 }, 14, .subject_by = SUBJECT_BY_TAG });
 	CHANGE("records-taken", CHANGE_RECORDS_TAKEN, .taken = { 11, 12 });
 	CHANGE("unit-finalized", CHANGE_UNIT_FINALIZED, .finalized = { 11, FINALIZATION_TARGET_ERASURES, 12 });
+	CHANGE("shard-start-empty", CHANGE_SHARD_START_EMPTY, .recovered_shard = 11, AWAY);
 	CHANGE("hash-secret", CHANGE_HASH_SECRET, .hash_secret = "secret");
 	CHANGE("access", CHANGE_ACCESS,
 		.access = { "digest", { true, 11, 12, false }, 13, 14, SLICE("records"), "by" });

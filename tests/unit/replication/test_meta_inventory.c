@@ -1,157 +1,5 @@
 /* What a restored cluster still lacks: replication/meta/backup/inventory.h. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
-#include <stdint.h>
-#include <stdio.h>
-
-#include <cmocka.h>
-
-#include "policy/backup/inheritance.h"
-#include "policy/backup/settings_record.h"
-#include "policy/map/delta.h"
-#include "policy/map/reach.h"
-#include "policy/map/awaited.h"
-#include "policy/restore/unfilled.h"
-#include "replication/meta/backup/backup.h"
-#include "replication/meta/restore/restore.h"
-#include "tests/unit/replication/backup_cluster.h"
-#include "tests/unit/replication/meta_binding.h"
-#include "tests/unit/replication/restore_changes.h"
-
-enum { EU_STORE = 1, US_STORE, OTHER_STORE, ROTATED = 100 };
-
-static struct cluster_map *lost, *map; /* `map` is restored from `lost`. */
-
-static void accept(struct cluster_map *to, struct backup_change change)
-{
-	assert_int_equal(submit(to, change).status, STATUS_OK);
-}
-
-static struct backup_change adding_store(const char *name, const char *place, uint8_t store)
-{
-	struct backup_change change = adding(name, place);
-
-	change.add_target.fingerprint[0] = change.add_target.identity[0] = store;
-	return change;
-}
-
-static struct cluster_map *new_cluster(uint8_t id)
-{
-	struct cluster_map *made = cluster();
-
-	made->cluster[0] = id;
-	made->feature_level = FEATURE_INVENTORY;
-	accept(made, adding_store("eu", "eu/de", EU_STORE));
-	return made;
-}
-
-/* Each policy is named after its jurisdiction, and has the keys under that name. */
-static void create_policy(struct cluster_map *in, const char *name)
-{
-	char prefix[8];
-
-	snprintf(prefix, sizeof(prefix), "%s/", name);
-	struct policy policy = policy_of(name, name, 1, SPREAD_ZONE);
-	struct change_binding binding = binding_of(prefix, name);
-
-	assert_int_equal(apply_rules(in, &policy, 1, &binding, 1).status, STATUS_OK);
-}
-
-static void create_feed(struct cluster_map *in, const char *name, const char *home)
-{
-	struct change change = { .kind = CHANGE_FEED_CREATE, .feed.home = map_policy_by_name(in, home)->id };
-
-	snprintf(change.feed.name, sizeof(change.feed.name), "%s", name);
-	assert_int_equal(apply(in, &change).status, STATUS_OK);
-}
-
-static struct meta_result try_adopting(struct cluster_map *by, const struct cluster_map *predecessor)
-{
-	static uint8_t encoded[32 << 10], storage[sizeof(struct backup_change_bytes) + sizeof(encoded)];
-	struct backup_change adoption = { .action = BACKUP_ADD_ANCESTORS,
-		.add_ancestors.ancestors = predecessor->lineage };
-	struct packer packer;
-	struct change change;
-
-	memcpy(adoption.add_ancestors.ancestors.at[adoption.add_ancestors.ancestors.count++].cluster,
-		predecessor->cluster, LINEAGE_ID_SIZE);
-	pack_init(&packer, encoded, sizeof(encoded));
-	inheritance_encode(predecessor, false, &packer);
-	adoption.add_ancestors.inheritance = pack_result(&packer);
-	backup_change_wrap_large(&adoption, storage, &change);
-	return apply(by, &change);
-}
-
-static void adopt(struct cluster_map *by, const struct cluster_map *predecessor)
-{
-	assert_int_equal(try_adopting(by, predecessor).status, STATUS_OK);
-}
-
-static void restore_step(struct restore_change restore)
-{
-	const struct change change = restore_change_of(&restore);
-
-	assert_int_equal(apply(map, &change).status, STATUS_OK);
-}
-
-/* Runs a restore of one policy up to its writes, and returns the report of its success. */
-static struct restore_change begin_restore(const char *policy, const struct cluster_map *from, uint8_t scope)
-{
-	static uint64_t id;
-	const uint64_t nodes[] = {
-		strcmp(policy, "us") == 0 ? map->nodes[map->node_count - 1].id : map_node_by_place(map, "n4")->id, 0
-	};
-	struct restore_task task = task_of(policy, "eu", nodes);
-
-	memcpy(task.source.cluster, from->cluster, sizeof(from->cluster));
-	struct restore_change plan = planning(++id, &task, 1);
-
-	plan.request.selection.scope = scope;
-	restore_step(plan);
-	const struct restore_record *record = restore_record_find(map->restores, id);
-
-	restore_step(reporting(record, restore_tasks_of(map->restores, record), RESTORE_COMPLETE));
-	restore_step(beginning(record));
-	return reporting(record, restore_tasks_of(map->restores, record), RESTORE_COMPLETE);
-}
-
-static void restore(const char *policy, const struct cluster_map *from)
-{
-	if (map_policy_by_name(map, policy) == NULL)
-		create_policy(map, policy);
-	restore_step(begin_restore(policy, from, RESTORE_ALL));
-}
-
-static void give_up(const char *policy)
-{
-	struct backup_change change = { .action = BACKUP_GIVE_UP_POLICY };
-
-	snprintf(change.give_up_policy.name, sizeof(change.give_up_policy.name), "%s", policy);
-	accept(map, change);
-	assert_refused(submit(map, change), STATUS_NOT_FOUND, "waiting to be restored");
-}
-
-static int set_up(void **state)
-{
-	(void)state;
-	lost = new_cluster(1);
-	accept(lost, adding_store("us", "us/us-east-1", US_STORE));
-	create_policy(lost, "eu");
-	create_policy(lost, "us");
-	create(lost, "");
-	complete(lost);
-	map = new_cluster(2);
-	return 0;
-}
-
-static int tear_down(void **state)
-{
-	(void)state;
-	free(lost);
-	free(reopened(map));
-	return 0;
-}
+#include "tests/unit/replication/inventory_fixture.h"
 
 static void test_it_empties_as_targets_and_policies_return(void **state)
 {
@@ -338,13 +186,6 @@ static void test_released_records_mark_every_copy_of_a_target(void **state)
 	assert_true(has_lost_erasures(map, US_STORE, NOON));
 }
 
-static void add_policy_in(const char *name, const char *store_in)
-{
-	struct policy policy = policy_of(name, store_in, 1, SPREAD_ZONE);
-
-	assert_int_equal(apply_rules(map, &policy, 1, NULL, 0).status, STATUS_OK);
-}
-
 static void delete_policy(const char *name)
 {
 	struct change change = { .kind = CHANGE_POLICY_DELETE };
@@ -393,15 +234,6 @@ static bool owns_us_keys(const char *policy)
 
 	meta_backup_add_present_owners(lost, map_policy_by_name(lost, "us"), map, &found);
 	return backup_history_has(&found, policy != NULL ? map_policy_by_name(map, policy)->id : 0);
-}
-
-static void bind_now(struct cluster_map *in, struct change_binding binding)
-{
-	assert_int_equal(set_binding(in, binding).status, STATUS_OK);
-	for (uint32_t i = 0; i < in->binding_count; i++) {
-		if (in->bindings[i].pending_operation != 0)
-			finish_fence(in, in->bindings[i].pending_operation);
-	}
 }
 
 static void test_an_ancestors_keys_are_traced_by_prefix(void **state)
@@ -882,8 +714,8 @@ static uint64_t create_unplaced(void)
 	assert_int_equal(apply(map, &change).status, STATUS_RESIDENCY_REFUSED);
 	change.awaits_nodes = true;
 	assert_int_equal(apply(map, &change).status, STATUS_OK);
-	assert_false(policy_is_unplaced(map, map_policy_by_name(map, "eu")->id));
-	assert_true(policy_is_unplaced(map, map_policy_by_name(map, "us")->id));
+	assert_false(policy_awaits_nodes(map, map_policy_by_name(map, "eu")->id));
+	assert_true(policy_awaits_nodes(map, map_policy_by_name(map, "us")->id));
 	return map_policy_by_name(map, "us")->id;
 }
 
@@ -893,7 +725,7 @@ static void place_us(void)
 
 	add_node(map, "us/us-east-1/c/n9");
 	assert_int_equal(apply_rules(map, &policy, 1, NULL, 0).status, STATUS_OK);
-	assert_false(map_has_unplaced_policy(map));
+	assert_false(map_has_policy_awaiting_nodes(map));
 }
 
 static struct meta_result hold(uint64_t policy, uint64_t hash, uint8_t subject_by)
@@ -924,7 +756,7 @@ static void test_an_unplaced_policy_takes_no_keys_and_no_backup(void **state)
 	wider.copies = 5;
 	assert_int_equal(apply_rules(map, &wider, 1, NULL, 0).status, STATUS_RESIDENCY_REFUSED);
 	assert_int_equal(apply_rules(map, &same, 1, NULL, 0).status, STATUS_OK);
-	assert_true(policy_is_unplaced(map, us));
+	assert_true(policy_awaits_nodes(map, us));
 	accept(map, adding_store("us", "us/us-east-1", US_STORE));
 	create(map, "");
 	assert_null(backup_stream_find(&map->backup, us, target_id(map, "us")));
@@ -1028,14 +860,6 @@ static void restore_first_stage(void)
 	map = reopened(map);
 	assert_false(policy_is_unfilled(map, "eu"));
 	assert_true(policy_is_unfilled(map, "us"));
-}
-
-static struct meta_result back_up(const char *policy)
-{
-	const uint64_t id = htole64(map_policy_by_name(map, policy)->id);
-
-	return submit(
-		map, (struct backup_change){ .action = BACKUP_CREATE, .create.policies = bytes_of(&id, sizeof(id)) });
 }
 
 static void test_every_policy_is_unfilled_until_a_backup_is_read(void **state)
@@ -1297,162 +1121,6 @@ static void test_level_4_sees_an_unfilled_policy_as_unrestored(void **state)
 	free(older);
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-/* --- policies that the cluster has lost itself -------------------------------------------------------------- */
-
-static struct meta_result mark_lost(const char *policy)
-{
-	struct backup_change change = { .action = BACKUP_MARK_LOST_POLICY };
-
-	snprintf(change.mark_lost_policy.name, sizeof(change.mark_lost_policy.name), "%s", policy);
-	return submit(map, change);
-}
-
-static struct meta_result fence_nodes_of(const char *policy)
-{
-	struct change change = { .kind = CHANGE_SHARD_RECOVER };
-	uint32_t count;
-	const struct map_shard *shards = map_shards_of(map, map_policy_by_name(map, policy)->id, &count);
-
-	for (uint32_t i = 0; i < count; i++)
-		change.away[change.away_count++] = shards[i].replicas[0].node;
-	return apply(map, &change);
-}
-
-static void back_up_own_policies(void)
-{
-	map->feature_level = FEATURE_UNFILLED;
-	accept(map, adding_store("us", "us/us-east-1", US_STORE));
-	create_policy(map, "eu");
-	create_policy(map, "us");
-	create(map, "");
-	complete(map);
-}
-
-static void test_a_lost_policy_is_unfilled_until_its_own_backup_is_restored(void **state)
-{
-	(void)state;
-	back_up_own_policies();
-	assert_refused(mark_lost("us"), STATUS_CONFLICT, "has not lost the nodes");
-	assert_refused(mark_lost("none"), STATUS_NOT_FOUND, "no policy none");
-	assert_int_equal(fence_nodes_of("us").status, STATUS_OK);
-	assert_int_equal(mark_lost("us").status, STATUS_OK);
-	map = reopened(map);
-	assert_int_equal(map->lineage.count, 0);
-	assert_true(policy_is_lost(map, "us") && policy_is_unfilled(map, "us"));
-	assert_false(policy_is_unfilled(map, "eu"));
-	assert_int_equal(
-		backup_stream_find(&map->backup, map_policy_by_name(map, "us")->id, target_id(map, "us"))->id, 0);
-	assert_refused(back_up("us"), STATUS_CONFLICT, "policy us is not restored yet");
-	assert_refused(
-		submit(map, (struct backup_change){ .action = BACKUP_GIVE_UP_POLICY, .give_up_policy.name = "us" }),
-		STATUS_CONFLICT, "are on lost nodes");
-	add_node(map, "us/us-east-1/c/n9");
-	restore("us", lost); /* A stranger's backup. */
-	assert_true(policy_is_unfilled(map, "us"));
-	restore("us", map);
-	assert_true(inventory_is_empty(map));
-}
-
-static void recover_shard_of(const char *policy)
-{
-	uint32_t count;
-	const struct map_shard *shards = map_shards_of(map, map_policy_by_name(map, policy)->id, &count);
-
-	assert_int_equal(
-		apply(map, &(struct change){ .kind = CHANGE_SHARD_RECOVER, .recovered_shard = shards->id }).status,
-		STATUS_OK);
-	map = reopened(map);
-}
-
-static const char *hiding_home(const char *key)
-{
-	return home_hiding_subjects(map, map_binding_of(map, bytes_text(key)));
-}
-
-/* The policy us is a home of cust/, whose directory is eu, and of user/, whose directory is world. */
-static void bind_subjects_with_two_directories(void)
-{
-	struct change_binding customers = binding_of("cust/", "eu"), users = binding_of("user/", "world");
-
-	back_up_own_policies();
-	add_policy_in("world", "eu");
-	customers.subject = users.subject = SUBJECT_BY_SEGMENT;
-	customers.among = users.among = bytes_text("eu,us");
-	bind_now(map, customers);
-	bind_now(map, users);
-	assert_int_equal(fence_nodes_of("us").status, STATUS_OK);
-}
-
-static void test_a_lost_home_hides_subjects_only_once_their_directory_is_recovered(void **state)
-{
-	(void)state;
-	bind_subjects_with_two_directories();
-	assert_int_equal(mark_lost("us").status, STATUS_OK);
-	recover_shard_of("us");
-	assert_string_equal(awaited_home_of(map, map_binding_of(map, bytes_text("cust/1"))), "us");
-	assert_true(hiding_home("cust/1") == NULL && hiding_home("user/1") == NULL);
-	assert_null(awaited_home_of_aliases(map));
-	recover_shard_of("world");
-	assert_null(hiding_home("cust/1"));
-	assert_string_equal(hiding_home("user/1"), "us");
-	assert_string_equal(awaited_home_of_aliases(map), "us");
-}
-
-static void test_a_directory_may_be_recovered_before_its_home_is_marked(void **state)
-{
-	(void)state;
-	bind_subjects_with_two_directories();
-	recover_shard_of("eu");
-	assert_null(hiding_home("cust/1"));
-	for (int run = 0; run < 2; run++) {
-		assert_int_equal(mark_lost("us").status, STATUS_OK);
-		assert_string_equal(hiding_home("cust/1"), "us");
-	}
-	for (uint32_t i = 0; i < map->node_count; i++)
-		map->nodes[i].lost = false;
-	restore("us", map);
-	assert_int_equal(map->restores->recovered_directory_count, 0); /* The next loss finds it intact. */
-}
-
-static void test_a_lost_policy_takes_its_erasure_records_along(void **state)
-{
-	(void)state;
-	back_up_own_policies();
-	const struct backup_target us = *backup_target_by_name(&map->backup, "us");
-	const struct backup_target eu = *backup_target_by_name(&map->backup, "eu");
-
-	accept(map, naming(BACKUP_REMOVE_TARGET, "us"));
-	accept(map, naming(BACKUP_REMOVE_TARGET, "eu"));
-	assert_int_equal(fence_nodes_of("us").status, STATUS_OK);
-	assert_false(removed_target_lost_erasures(&map->inventory->removed, &us, 0));
-	assert_int_equal(mark_lost("us").status, STATUS_OK);
-	assert_true(removed_target_lost_erasures(&map->inventory->removed, &us, 0));
-	assert_false(removed_target_lost_erasures(&map->inventory->removed, &eu, 0));
-}
-
-static void test_a_closed_policy_is_not_marked_as_lost(void **state)
-{
-	(void)state;
-	back_up_own_policies();
-	struct policy *policy = &map->policies[map_policy_by_name(map, "us") - map->policies];
-
-	assert_int_equal(fence_nodes_of("us").status, STATUS_OK);
-	policy->owners = policy->store_in;
-	policy->read_from.count = 0;
-	assert_refused(mark_lost("us"), STATUS_CONFLICT, "is closed");
-	assert_false(policy_is_unfilled(map, "us"));
-}
-
-static void test_level_4_cannot_lose_a_policy(void **state)
-{
-	(void)state;
-	create_policy(map, "eu");
-	assert_refused(fence_nodes_of("eu"), STATUS_NOT_FOUND, "no shard 0");
-	assert_refused(mark_lost("eu"), STATUS_INVALID, "malformed");
-}
-
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -1518,12 +1186,6 @@ int main(void)
 		TEST(test_a_policy_stays_unfilled_if_it_is_created_again),
 		TEST(test_a_policy_is_given_up_until_it_is_restored),
 		TEST(test_level_4_sees_an_unfilled_policy_as_unrestored),
-		TEST(test_a_lost_policy_is_unfilled_until_its_own_backup_is_restored),
-		TEST(test_a_lost_home_hides_subjects_only_once_their_directory_is_recovered),
-		TEST(test_a_directory_may_be_recovered_before_its_home_is_marked),
-		TEST(test_a_lost_policy_takes_its_erasure_records_along),
-		TEST(test_a_closed_policy_is_not_marked_as_lost),
-		TEST(test_level_4_cannot_lose_a_policy),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

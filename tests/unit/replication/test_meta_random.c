@@ -484,7 +484,7 @@ static void random_change(
 		change->kind = CHANGE_POLICY_DELETE;
 		strcpy(change->deleted_policy, map->policies[prng_below(prng, map->policy_count)].name);
 	} else if (dice < 49) {
-		change->kind = CHANGE_SHARD_RECOVER;
+		change->kind = dice == 47 ? CHANGE_SHARD_RECOVER : CHANGE_SHARD_START_EMPTY;
 		change->recovered_shard = map->shards[prng_below(prng, map->shard_count)].id;
 		while (change->away_count < 2)
 			change->away[change->away_count++] = map->nodes[prng_below(prng, map->node_count)].id;

@@ -295,7 +295,7 @@ bool erase_exclude_has_found(const struct node *node, const struct erase_poll *p
 bool erase_exclude_may_hold(const struct node *node, const struct erase_poll *poll)
 {
 	return poll->request.kind == ERASE_OLD_HOME || poll->admin || may_write(poll, poll->query.home) ||
-	       !policy_is_unplaced(node_map_in_force(node), poll->query.home);
+	       !policy_awaits_nodes(node_map_in_force(node), poll->query.home);
 }
 
 void erase_exclude_hold(struct node *node, struct erase_poll *poll)
@@ -305,7 +305,7 @@ void erase_exclude_hold(struct node *node, struct erase_poll *poll)
 	for (uint32_t i = 0; i < poll->request.policy_count; i++) {
 		const uint64_t policy = poll->request.policies[i].id;
 
-		if (!policy_is_unplaced(map, policy) || !(poll->admin || poll->writable[i]) ||
+		if (!policy_awaits_nodes(map, policy) || !(poll->admin || poll->writable[i]) ||
 			!has_own_exclusion(node, poll))
 			continue;
 		const struct exclusion item = exclusion_of(node, poll, 0);
@@ -460,7 +460,7 @@ static enum exclusion_outcome store(
 static bool may_have_unplaced(const struct cluster_map *map, const struct erase_request *request, uint64_t target)
 {
 	for (uint32_t i = 0; i < request->policy_count; i++)
-		if (policy_is_unplaced(map, request->policies[i].id) &&
+		if (policy_awaits_nodes(map, request->policies[i].id) &&
 			backup_target_may_hold(map, request->policies[i].id, target))
 			return true;
 	return false;

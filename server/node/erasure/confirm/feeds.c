@@ -53,7 +53,7 @@ void erase_feeds_note_unplaced(const struct node *node, struct erase_poll *poll)
 	for (uint32_t at = 0; at < poll->request.policy_count; at++) {
 		const uint64_t policy = poll->request.policies[at].id;
 
-		for (uint32_t i = 0; i < map->feed_count && policy_is_unplaced(map, policy); i++) {
+		for (uint32_t i = 0; i < map->feed_count && policy_awaits_nodes(map, policy); i++) {
 			const struct feed_definition *feed = &map->feeds[i];
 
 			if (feed->lost && map_feed_concerns(map, feed, policy) && may_cover(poll, feed))
