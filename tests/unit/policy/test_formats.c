@@ -376,7 +376,8 @@ static void test_map_with_inventory(void **state)
 	map->feeds[0].lost = true;
 	FILL(map->lineage.at, map->lineage.count, { "a", "first", 11, 12, 13 });
 	FILL(inventory->targets, inventory->target_count, { "u", "file:///u", { "us" }, "print", "identity" });
-	FILL(inventory->policies, inventory->policy_count, { "p", 1, true, true, false, true, "a", false, false, false, 0, 0 });
+	FILL(inventory->policies, inventory->policy_count,
+		{ "p", 1, true, true, false, true, "a", false, false, false, 0, 0 });
 	FILL(inventory->feeds, inventory->feed_count, { { FEED }, "p" });
 	FILL(inventory->removed.at, inventory->removed.count,
 		{ "r", "print", "identity", "history", 15, 16, 19, true });
