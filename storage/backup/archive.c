@@ -182,7 +182,8 @@ static enum status load_once(struct backup_store *store, const struct backup_key
 	const struct backup_stream_id *id, uint64_t since, struct backup_archive *archive, struct backup_error *error)
 {
 	struct backup_name watermarks = backup_prefix_watermarks(id), segments = backup_prefix_changes(id);
-	struct loading loading = { .archive = archive, .since = since };
+	/* A bundle's name has its end, so only segments need the margin. */
+	struct loading loading = { .archive = archive, .since = since != 0 ? since + LOOK_BACK : 0 };
 
 	*archive = (struct backup_archive){ .id = *id };
 	enum status status = backup_store_list(store, watermarks.text, add_entry, &loading, error);

@@ -69,6 +69,11 @@ static inline bool exclusion_object_is_merged(struct exclusion_object object)
 {
 	return exclusion_object_merged_count(object) != 0;
 }
+/* Whether it is merged, and has no item above this version. */
+static inline bool exclusion_object_is_settled(struct exclusion_object object, uint64_t version)
+{
+	return exclusion_object_is_merged(object) && object.version <= version;
+}
 /* Whether it may be the successor of a batch with this version. */
 static inline bool exclusion_object_may_replace(struct exclusion_object object, uint64_t version)
 {

@@ -27,7 +27,9 @@ struct backup_exclusions {
 	const struct cluster_map *destination; /* May be NULL. */
 	struct backup_scratch *scratch;
 	struct exclusion_index loaded;
-	struct shape *shapes; /* Distinct. */
+	uint64_t unread_through;       /* Merged batches up to this version are left in `unread`. It only falls. */
+	struct exclusion_index unread; /* As of the last listing. */
+	struct shape *shapes;	       /* Distinct. */
 	size_t shape_count;
 };
 
@@ -83,12 +85,21 @@ static enum status keep_for_later_parts(struct backup_exclusions *set, const str
 	return status;
 }
 
+static bool is_of_other_subject(
+	const struct backup_replay_options *replay, const uint8_t *secret, const struct exclusion *item)
+{
+	return replay->subject != NULL && !hash128_equal(item->hash, *replay->subject) &&
+	       memcmp(secret, replay->rules->hash_secret, HASH_SECRET_SIZE) == 0;
+}
+
 static enum status add_item(struct backup_exclusions *set, const uint8_t *secret, const struct exclusion *item)
 {
 	const bool later = item->version > set->replay->version;
 	const bool of_keys = item->subject_by == SUBJECT_NONE;
 
 	if (of_keys && !later) /* Whatever has that name now was written after the erasure. */
+		return STATUS_OK;
+	if (!later && is_of_other_subject(set->replay, secret, item))
 		return STATUS_OK;
 	if (!add_shape(set, secret, item))
 		return STATUS_NO_MEMORY;
@@ -150,20 +161,43 @@ static enum status load_batch(
 	return replay->skips_damaged_exclusions ? STATUS_OK : STATUS_CORRUPT;
 }
 
-enum status backup_exclusions_refresh(struct backup_exclusions *set, struct backup_error *error)
+/* Loads the unread batches, except the merged ones up to this version. */
+static enum status load_after(struct backup_exclusions *set, uint64_t version, struct backup_error *error)
 {
 	const struct backup_replay_options *replay = set->replay;
 	struct exclusion_index added = { 0 };
-	enum status status = exclusion_index_list(replay->store, replay->catalog, &added, error);
+	enum status status = STATUS_OK;
 
-	exclusion_index_subtract(&added, &set->loaded);
-	if (status == STATUS_OK)
+	for (size_t i = 0; status == STATUS_OK && i < set->unread.count; i++)
+		if (!exclusion_object_is_settled(set->unread.objects[i], version) &&
+			!ARRAY_APPEND(added.objects, added.count, set->unread.objects[i]))
+			status = backup_no_memory(error);
+	if (status == STATUS_OK && added.count > 0)
 		status = exclusion_batches_read(replay->store, replay->catalog, added.objects, added.count, load_batch,
 			&(struct loading){ set, error }, error);
 	if (status == STATUS_OK && !exclusion_index_add(&set->loaded, &added))
 		status = backup_no_memory(error);
+	if (status == STATUS_OK) {
+		exclusion_index_subtract(&set->unread, &added);
+		set->unread_through = version;
+	}
 	free(added.objects);
 	return status;
+}
+
+enum status backup_exclusions_refresh(struct backup_exclusions *set, struct backup_error *error)
+{
+	struct exclusion_index listed = { 0 };
+	const enum status status = exclusion_index_list(set->replay->store, set->replay->catalog, &listed, error);
+
+	if (status != STATUS_OK) {
+		free(listed.objects);
+		return status;
+	}
+	exclusion_index_subtract(&listed, &set->loaded);
+	free(set->unread.objects);
+	set->unread = listed;
+	return load_after(set, set->unread_through, error);
 }
 
 enum status backup_exclusions_open(const struct backup_replay_options *replay, const char *scratch,
@@ -172,7 +206,9 @@ enum status backup_exclusions_open(const struct backup_replay_options *replay, c
 	*set = calloc(1, sizeof(**set));
 	if (*set == NULL)
 		return backup_no_memory(error);
+	assert(replay->settled <= replay->policy->base_cut);
 	(*set)->replay = replay;
+	(*set)->unread_through = replay->settled;
 	(*set)->scratch = backup_scratch_new(scratch, replay->data_keys);
 	const enum status status =
 		(*set)->scratch != NULL ? backup_exclusions_refresh(*set, error) : backup_no_memory(error);
@@ -189,6 +225,11 @@ void backup_exclusions_set_destination(struct backup_exclusions *set, const stru
 	set->destination = map;
 }
 
+uint64_t backup_exclusions_settled(const struct backup_exclusions *set)
+{
+	return set->replay->settled;
+}
+
 void backup_exclusions_close(struct backup_exclusions *set)
 {
 	if (set == NULL)
@@ -196,6 +237,7 @@ void backup_exclusions_close(struct backup_exclusions *set)
 	backup_scratch_free(set->scratch);
 	free(set->shapes);
 	free(set->loaded.objects);
+	free(set->unread.objects);
 	free(set);
 }
 
@@ -390,12 +432,25 @@ static bool destination_lacks(const struct backup_exclusions *set, const struct 
 	return false;
 }
 
+/* E21: an exclusion from before the backup concerns only a row that may lag behind it. That is a directory's entry, or
+ * a row that a subject has left behind. Both count as of their own version. */
+static enum status load_for_row(struct backup_exclusions *set, const struct backup_row *row, struct backup_error *error)
+{
+	const bool is_entry = row->kind == BACKUP_ROW_SUBJECT && row->subject_id == 0;
+	const uint64_t version = is_entry ? row->version : row->left != 0 ? row->left : UINT64_MAX;
+
+	return version < set->unread_through ? load_after(set, version, error) : STATUS_OK;
+}
+
 static enum status judge(
 	struct findings found, const char *home, struct backup_verdict *verdict, struct backup_error *error)
 {
 	const struct backup_exclusions *set = found.set;
 	const struct backup_row *row = found.row;
+	const enum status status = load_for_row(found.set, row, error);
 
+	if (status != STATUS_OK)
+		return status;
 	if (home != NULL)
 		find_key(&found, home);
 	find_key_in_policies(&found);

@@ -19,7 +19,8 @@ enum status backup_exclusions_refresh(struct backup_exclusions *set, struct back
 /* Adds exclusions from elsewhere, which have their origins set. It may change their versions. */
 enum status backup_exclusions_add(
 	struct backup_exclusions *set, struct exclusion *items, size_t count, struct backup_error *error) MUST;
-void backup_exclusions_close(struct backup_exclusions *set); /* Accepts NULL. */
+uint64_t backup_exclusions_settled(const struct backup_exclusions *set); /* That of the replay's options. */
+void backup_exclusions_close(struct backup_exclusions *set);		 /* Accepts NULL. */
 
 enum backup_fate {
 	BACKUP_FATE_KEPT,

@@ -72,6 +72,10 @@ struct backup_replay_options { /* Everything is borrowed until the replay is clo
 	uint64_t uneven_end; /* Not 0: the changes up to it count too, as far as each shard has archived them. */
 	/* Unix time at which the restore began; 0: unknown. A version that is ahead of it expires no row. */
 	uint64_t started_us;
+	/* Not 0: the backup's state reflects every exclusion up to this version, so merged batches of those are read
+	 * only for a row that may lag behind. At most the base's cut, and 0 if a later cluster's exclusions count. */
+	uint64_t settled;
+	const struct hash128 *subject; /* Optional. Only this subject's rows are judged. Its hash is by `rules`. */
 };
 
 /* Checks that the version can be restored, and authenticates every object that it needs. Writes nothing. `visit` is

@@ -56,6 +56,19 @@ static enum status load_backup(struct restore_machine *run)
 				   : status;
 }
 
+/* E12: the versions of a cluster that the backup does not descend from say nothing about what the backup has. */
+static bool obeys_only_own_past(const struct restore_machine *run)
+{
+	const struct lineage *past = &run->rules->lineage;
+	bool only = memcmp(run->rules->cluster, run->map->cluster, LINEAGE_ID_SIZE) == 0;
+
+	for (uint32_t i = 0; i < run->map->lineage.count; i++)
+		only &= lineage_find(past, run->map->lineage.at[i].cluster) != NULL;
+	for (unsigned i = 0; i < run->request->ancestors.count; i++)
+		only &= lineage_find(past, run->request->ancestors.ids[i]) != NULL;
+	return only;
+}
+
 /* Checks that this node may hold the policy's data. */
 static enum status prepare(struct restore_machine *run)
 {
@@ -76,11 +89,14 @@ static enum status prepare(struct restore_machine *run)
 		.obeys = obeys,
 		.selects = run->request->selection.scope == RESTORE_PREFIX ? has_prefix : NULL,
 		.skips_damaged_exclusions = run->request->skips_lost_exclusions,
+		.subject = run->request->selection.scope == RESTORE_SUBJECT ? &run->request->selection.hash : NULL,
 		.arg = run };
 	const struct policy *then = map_policy_by_name(run->rules, source->policy);
 	const struct policy *now = map_policy_by_name(run->map, source->policy);
 	if (then == NULL || run->replay.policy == NULL)
 		return backup_fail(&run->error, STATUS_NOT_FOUND, "the backup does not have policy %s", source->policy);
+	if (map_feature(run->map, FEATURE_MERGED_EXCLUSIONS) && obeys_only_own_past(run))
+		run->replay.settled = run->replay.policy->base_cut;
 	struct site site;
 	if (!map_site(run->map, run->place, &site) ||
 		(now != NULL && !residency_allows_disk(now, &site, run->encrypts)) ||

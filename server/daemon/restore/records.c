@@ -61,12 +61,16 @@ bool restore_trusts_records_of(
 void shard_records_ask(const struct restore_port *port, struct restore_calls *calls, uint64_t node, uint64_t lowest,
 	const struct shard_positions *positions)
 {
-	struct buffer *body = node != 0 ? buffer_new(HEAD_SIZE + positions->count * PAIR_SIZE) : NULL;
+	struct buffer *body = node != 0 ? buffer_new(HEAD_SIZE + (1 + positions->count) * PAIR_SIZE) : NULL;
 	struct packer packer;
 
 	pack_init(&packer, body != NULL ? body->data : NULL, buffer_bytes(body).size);
-	pack_u8(&packer, RECORDS_OF_SHARDS);
+	pack_u8(&packer, positions->settled != 0 ? RECORDS_OF_SHARDS_AFTER : RECORDS_OF_SHARDS);
 	pack_u64(&packer, lowest);
+	if (positions->settled != 0) {
+		pack_u64(&packer, positions->target);
+		pack_u64(&packer, positions->settled);
+	}
 	for (size_t i = 0; body != NULL && i < positions->count; i++) {
 		pack_u64(&packer, positions->at[i].shard);
 		pack_u64(&packer, positions->at[i].position);
@@ -306,18 +310,38 @@ static void ask_reader(struct target_records *records, struct restore_calls *cal
 			pack_result(&packer), READ_TIMEOUT_MS);
 }
 
+/* E21: unless the cluster has yet to import them, its shards or the job's own target have the settled records. */
+static void take_objects(struct target_records *records, struct packer *wanted)
+{
+	const uint64_t settled = imports(records) ? 0 : backup_exclusions_settled(records->exclusions);
+
+	while (wanted->size < wanted->capacity && records->objects.size - records->objects.at >= PAIR_SIZE) {
+		struct exclusion_object object;
+
+		object.version = unpack_u64(&records->objects);
+		object.nonce = unpack_u64(&records->objects);
+		if (exclusion_object_is_settled(object, settled))
+			continue;
+		pack_u64(wanted, object.version);
+		pack_u64(wanted, object.nonce);
+	}
+}
+
 /* Asks for the next objects of the target, or else for the listing of the next one. */
 static void read_on(struct target_records *records)
 {
-	const size_t left = (records->objects.size - records->objects.at) / PAIR_SIZE;
-	const size_t count = left < RECORDS_OBJECTS_MAX ? left : RECORDS_OBJECTS_MAX;
+	uint8_t objects[RECORDS_OBJECTS_MAX * PAIR_SIZE];
+	struct packer wanted;
 
+	pack_init(&wanted, objects, sizeof(objects));
+	take_objects(records, &wanted);
 	records->stage = TARGETS_READING;
-	if (count > 0) {
-		ask_reader(
-			records, &records->page, RECORDS_OF_OBJECTS, unpack_raw(&records->objects, count * PAIR_SIZE));
+	if (wanted.size > 0) {
+		ask_reader(records, &records->page, RECORDS_OF_OBJECTS, pack_result(&wanted));
 		return;
 	}
+	if (records->objects.size > 0)
+		records->readers[records->target] = 0;
 	records->objects = (struct unpacker){ 0 };
 	while (records->target < records->map->backup.target_count && records->readers[records->target] == 0)
 		records->target++;

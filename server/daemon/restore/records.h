@@ -37,12 +37,14 @@ enum status target_records_continue(struct target_records *records) MUST;
 /* For a job that has completed: adds the targets that were left out or are absent to its cause. */
 void target_records_report(const struct target_records *records, struct restore_progress *progress);
 
-/* With each ticket. It remembers how far each shard was read. Starts zeroed. */
+/* With each ticket. It remembers how far each shard was read. Starts without shards. */
 struct shard_positions {
 	struct shard_position {
 		uint64_t shard, position;
 	} * at; /* By rising shard. Owned. */
 	size_t count;
+	/* Unless `settled` is 0, nodes leave out the records up to that version that the target has. */
+	uint64_t target, settled;
 };
 /* Appends a call for more records of the shards that the node speaks for, as restore_calls_ask() does. `lowest` is 0
  * at first. */

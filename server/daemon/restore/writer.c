@@ -161,6 +161,7 @@ struct restore_writer *restore_writer_new(const struct restore_writer_options *o
 		.origin = map_policy_by_name(options->rules, options->request->source.policy),
 		.target = options->target,
 		.exclusions = options->exclusions,
+		.positions = { .target = options->target, .settled = backup_exclusions_settled(options->exclusions) },
 		.progress = options->progress,
 		.error = options->error,
 		.window = restore_window_new(options->request->rate),

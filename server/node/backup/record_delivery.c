@@ -43,7 +43,7 @@ bool erasure_record_concerns(
 	return backup_target_may_hold(map, policy, target);
 }
 
-static uint64_t logged_position(const struct hosted *hosted, const struct backup_target *target)
+uint64_t erasure_records_logged(const struct hosted *hosted, const struct backup_target *target)
 {
 	const struct shard_records *records = driver_records(hosted->driver);
 
@@ -55,13 +55,13 @@ static uint64_t logged_position(const struct hosted *hosted, const struct backup
 
 bool erasure_records_delivered(const struct hosted *hosted, const struct backup_target *target, uint64_t position)
 {
-	return logged_position(hosted, target) >= position;
+	return erasure_records_logged(hosted, target) >= position;
 }
 
 static uint64_t known_position(const struct node *node, const struct hosted *hosted, const struct backup_target *target)
 {
 	const struct delivery *own = (struct delivery *)record_walk_find(node, deliver, hosted->group, target->id);
-	const uint64_t logged = logged_position(hosted, target);
+	const uint64_t logged = erasure_records_logged(hosted, target);
 
 	return own != NULL && own->store == store_of(target) && own->walk.position > logged ? own->walk.position
 											    : logged;
@@ -165,7 +165,7 @@ static bool deliver(struct node *node, struct hosted *hosted, struct record_walk
 
 	if (target == NULL || target->read_only || store_of(target) != delivery->store)
 		return false;
-	const uint64_t logged = logged_position(hosted, target);
+	const uint64_t logged = erasure_records_logged(hosted, target);
 
 	if (walk->read == NULL && walk->position < logged)
 		walk->position = logged;
@@ -204,7 +204,7 @@ void erasure_records_notice(struct node *node, struct hosted *hosted)
 	if (records->count == 0 || hosted->doomed || !driver_leads(hosted->driver))
 		return;
 	for (const struct backup_target *at = state->targets; at < state->targets + state->target_count; at++)
-		if (logged_position(hosted, at) < records->last && is_served(node, at))
+		if (erasure_records_logged(hosted, at) < records->last && is_served(node, at))
 			(void)delivery_of(node, hosted, at);
 }
 

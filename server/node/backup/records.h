@@ -76,6 +76,8 @@ void record_walks_close(struct node *node);
 /* Whether the target may have the record's name. `policy` is that of the record's shard. */
 bool erasure_record_concerns(
 	const struct cluster_map *map, const struct exclusion_record *record, uint64_t policy, uint64_t target);
+/* The position up to which the shard's log says that the target has the records. */
+uint64_t erasure_records_logged(const struct hosted *hosted, const struct backup_target *target);
 /* Whether the shard's log says that the target has the records up to the position. */
 bool erasure_records_delivered(const struct hosted *hosted, const struct backup_target *target, uint64_t position);
 void erasure_records_notice(struct node *node, struct hosted *hosted); /* It may lead, and have records to deliver. */

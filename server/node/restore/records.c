@@ -98,6 +98,23 @@ static uint64_t position_of(struct bytes pairs, uint64_t shard)
 	return 0;
 }
 
+/* What a job does not need of the shards. */
+struct known_records {
+	struct bytes pairs;
+	const struct backup_target *target; /* May be NULL. */
+	uint64_t settled;
+};
+
+/* E21: the job reads the records from before its backup in its target, and only if a row needs them. */
+static uint64_t known_position(const struct known_records *known, const struct hosted *hosted)
+{
+	const uint64_t read = position_of(known->pairs, hosted->group);
+	const uint64_t stored = known->target != NULL ? erasure_records_logged(hosted, known->target) : 0;
+	const uint64_t skipped = stored < known->settled ? stored : known->settled;
+
+	return read > skipped ? read : skipped;
+}
+
 static void shard_read(void *arg)
 {
 	struct records_call *call = arg;
@@ -122,7 +139,7 @@ static bool speaks_for(const struct node *node, const struct hosted *hosted)
 }
 
 /* Going by shard ID, a job ends its round although new records keep coming. */
-static struct hosted *next_shard(const struct node *node, uint64_t lowest, struct bytes pairs)
+static struct hosted *next_shard(const struct node *node, uint64_t lowest, const struct known_records *known)
 {
 	struct hosted *next = NULL;
 
@@ -131,16 +148,16 @@ static struct hosted *next_shard(const struct node *node, uint64_t lowest, struc
 
 		if (speaks_for(node, hosted) && hosted->group >= lowest &&
 			(next == NULL || hosted->group < next->group) && driver_records(hosted->driver)->count > 0 &&
-			driver_records(hosted->driver)->last > position_of(pairs, hosted->group))
+			driver_records(hosted->driver)->last > known_position(known, hosted))
 			next = hosted;
 	}
 	return next;
 }
 
-static void read_shards(struct records_call *call, uint64_t lowest, struct bytes pairs)
+static void read_shards(struct records_call *call, uint64_t lowest, const struct known_records *known)
 {
 	const struct bytes prefix = bytes_text(RECORD_KEY_PREFIX);
-	struct hosted *hosted = next_shard(call->node, lowest, pairs);
+	struct hosted *hosted = next_shard(call->node, lowest, known);
 	uint8_t after[RECORD_KEY_SIZE];
 
 	if (hosted != NULL && driver_rows_whole(hosted->driver))
@@ -154,7 +171,7 @@ static void read_shards(struct records_call *call, uint64_t lowest, struct bytes
 	call->shard = hosted->group;
 	call->last = driver_records(hosted->driver)->last;
 	subject_read_notify(call->read, shard_read, call);
-	subject_read_start(call->read, call->node, hosted, &prefix, record_key(position_of(pairs, call->shard), after));
+	subject_read_start(call->read, call->node, hosted, &prefix, record_key(known_position(known, hosted), after));
 }
 
 static bool may_import(const struct node *node, const struct peer_identity *who, uint64_t policy)
@@ -263,7 +280,13 @@ void restore_records_requested(struct node *node, const struct verb_call *verb)
 		.node = node, .connection = verb->connection, .request = verb->request, .kind = unpack_u8(&body)
 	};
 	const uint64_t id = unpack_u64(&body);
+	struct known_records known = { 0 };
 
+	if (call->kind == RECORDS_OF_SHARDS_AFTER) {
+		call->kind = RECORDS_OF_SHARDS;
+		known.target = backup_target_find(&node_map_in_force(node)->backup, unpack_u64(&body));
+		known.settled = unpack_u64(&body);
+	}
 	while (call->kind == RECORDS_OF_OBJECTS && call->object_count < RECORDS_OBJECTS_MAX && !body.bad &&
 		!unpack_end(&body)) {
 		call->objects[call->object_count].version = unpack_u64(&body);
@@ -272,7 +295,8 @@ void restore_records_requested(struct node *node, const struct verb_call *verb)
 	const struct bytes rest = unpack_raw(&body, body.size - body.at);
 
 	if (!body.bad && call->kind == RECORDS_OF_SHARDS && rest.size % PAIR_SIZE == 0) {
-		read_shards(call, id, rest);
+		known.pairs = rest;
+		read_shards(call, id, &known);
 	} else if (call->kind == RECORDS_IMPORT && erasure_records_valid(rest)) {
 		import(call, verb->who, node_hosted(node, id), rest);
 	} else if (!body.bad && call->kind > RECORDS_OF_SHARDS && call->kind < RECORDS_IMPORT && rest.size == 0) {

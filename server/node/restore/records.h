@@ -17,6 +17,9 @@ enum records_request {
 	 * rows of the others. */
 	RECORDS_OF_OBJECTS,
 	RECORDS_IMPORT, /* A shard and a RECORDS_ADD step. The answer is one byte: 1 once the shard has the rows. */
+	/* Level 5. The lowest shard, a target and a version, and then as RECORDS_OF_SHARDS. The answer leaves out the
+	 * records up to that version that the target has. */
+	RECORDS_OF_SHARDS_AFTER,
 };
 enum { RECORDS_OBJECTS_MAX = 16 };
 

@@ -238,8 +238,13 @@ static dom_call *serve_records(uint64_t node, struct bytes body)
 	struct packer packer;
 
 	unpack_init(&request, body);
-	const uint8_t kind = unpack_u8(&request);
+	uint8_t kind = unpack_u8(&request);
 	const uint64_t id = unpack_u64(&request);
+
+	if (kind == RECORDS_OF_SHARDS_AFTER) {
+		kind = RECORDS_OF_SHARDS;
+		(void)unpack_raw(&request, 2 * sizeof(uint64_t));
+	}
 	const bool of_other = kind != RECORDS_OF_SHARDS && kind != RECORDS_IMPORT && id == 2;
 
 	if (kind == RECORDS_OF_SHARDS && node == f.unreadable_node)

@@ -39,7 +39,8 @@ static struct fixture {
 	struct backup_error error;
 	char dir[64];
 	struct restore_roster roster;
-	uint64_t uneven_end, started_us;
+	uint64_t uneven_end, started_us, settled;
+	const struct hash128 *subject;
 	uint8_t writer_cluster; /* The first byte of the ID that exclusions name; 0: they name none. */
 } f;
 
@@ -169,6 +170,8 @@ static struct backup_replay_options options_at(uint64_t version)
 		.obeys = obeys_first_cluster,
 		.uneven_end = f.uneven_end,
 		.started_us = f.started_us,
+		.settled = f.settled,
+		.subject = f.subject,
 		.scratch = f.dir };
 }
 
@@ -481,6 +484,60 @@ static void test_erased_subjects_stay_erased(void **state)
 	assert_string_equal(kept_at(400), "@ cust/1/k ");
 }
 
+static void merge_erasure(const char *subject, uint64_t version)
+{
+	struct exclusion item = { .kind = EXCLUSION_SUBJECT,
+		.subject_by = SUBJECT_BY_SEGMENT,
+		.prefix_size = 5,
+		.hash = hash_keyed(bytes_text(subject), f.rules->hash_secret),
+		.version = version };
+	struct exclusion_batch batch = { .items = &item, .count = 1 };
+	const struct backup_salt salts[EXCLUSION_COPIES] = { { { ++f.salt.bytes[1], 1 } }, { { f.salt.bytes[1], 2 } } };
+
+	memcpy(batch.hash_secret, f.rules->hash_secret, sizeof(batch.hash_secret));
+	const struct exclusion_object object = exclusion_object_merged(&batch, salts);
+
+	assert_int_equal(exclusion_batch_put_as(f.store, &f.key, salts, object, &batch, &f.error), STATUS_OK);
+}
+
+static enum status count_batch_reads(void *reads, enum backup_call call, const char *name)
+{
+	*(unsigned *)reads += call != BACKUP_CALL_LIST && strncmp(name, "exclusions/", strlen("exclusions/")) == 0;
+	return STATUS_OK;
+}
+
+/* E21 */
+static void test_settled_exclusions_are_read_only_for_entries(void **state)
+{
+	const struct hash128 subject = hash_keyed(bytes_text("cust/1"), f.rules->hash_secret);
+	uint8_t entry[SUBJECT_ENTRY_SIZE];
+	unsigned reads = 0;
+
+	(void)state;
+	put(0, "cust/2/k", "1");
+	mark(0, "cust/2", SUBJECT_OPEN);
+	end_piece(0, UINT64_MAX, START);
+	put_reserved(250, "cust/1", SUBJECT_ROW_ENTRY,
+		subject_entry_encode(&(struct subject_entry){ .generation = 1, .home = EU }, entry));
+	end_segment(START, 400);
+	merge_erasure("cust/3", CUT - 1);
+	f.settled = CUT;
+	f.memory.fault = count_batch_reads;
+	f.memory.fault_arg = &reads;
+	assert_string_equal(kept_at(CUT), "@ cust/2/k ");
+	assert_int_equal(reads, 0);
+	assert_string_equal(kept_at(400), "@ cust/2/k @ ");
+	assert_int_equal(reads, 0); /* The entry is newer than the batch. */
+
+	f.settled = f.policy.base_cut = 400;
+	merge_erasure("cust/1", 300);
+	assert_string_equal(kept_at(400), "@ cust/2/k ");
+	f.subject = &subject;
+	assert_string_equal(kept_at(400), "@ cust/2/k ");
+	merge_erasure("cust/2", 401);
+	assert_string_equal(kept_at(400), "");
+}
+
 static void test_a_moving_subject_counts_once(void **state)
 {
 	struct subject_marker marker = { .state = SUBJECT_LEFT, .id = 1, .generation = 3, .peer = US, .intact = true };
@@ -696,6 +753,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(
 			test_a_later_cluster_erases_whatever_the_clocks_said, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_erased_subjects_stay_erased, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(test_settled_exclusions_are_read_only_for_entries, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_a_moving_subject_counts_once, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_the_latest_copy_of_a_subject_wins, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_exclusions_outlive_older_backups, set_up, tear_down),
