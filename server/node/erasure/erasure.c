@@ -20,6 +20,7 @@
 #include "server/node/node_job.h"
 #include "server/node/replica_batch.h"
 #include "server/replica/erasure/erase.h"
+#include "server/replica/erasure/records.h"
 #include "server/replica/feed/queue.h"
 #include "server/replica/erasure/obsolete.h"
 #include "server/replica/placement/split_point.h"
@@ -688,6 +689,15 @@ static bool erases_only_deleted(const struct node *node, const struct hosted *ho
 	       engine_compact_deleted_is_cheaper(driver_engine(hosted->driver));
 }
 
+/* Whether much of a small replica may be rows that an erasure leaves alone, and need not rewrite. */
+static bool has_bystanders(const struct node *node, const struct hosted *hosted)
+{
+	enum { MANY_RECORDS = 4096 };
+
+	return driver_records(hosted->driver)->count >= MANY_RECORDS ||
+	       may_have_aliases(node_map_in_force(node), hosted->policy);
+}
+
 /* True: from now on this one is being compacted. */
 static bool clean_step(struct node *node, struct hosted *hosted, bool full)
 {
@@ -724,7 +734,7 @@ static bool clean_step(struct node *node, struct hosted *hosted, bool full)
 		}
 	}
 	if (clean->state == CLEANING_MARKED && (clean->hurry || now_of(node) >= due_ns - within_ns / 4) && !full) {
-		if (clean->on_demand && may_have_aliases(node_map_in_force(node), hosted->policy))
+		if (clean->on_demand && has_bystanders(node, hosted))
 			engine_use_small_tables(driver_engine(hosted->driver));
 		clean->only_deleted = erases_only_deleted(node, hosted, due_ns - within_ns / 4);
 		begun = clean_engine(node, hosted, due_ns - within_ns / 8);
