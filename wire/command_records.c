@@ -23,6 +23,16 @@ static void cursor_codec(struct codec codec, struct record_cursor *cursor)
 CODEC_ENCODER(record_cursor_encode, cursor_codec, struct record_cursor)
 CODEC_ITERATOR(record_cursor_next, cursor_codec, struct record_cursor)
 
+static void watch_codec(struct codec codec, struct record_watch *watch)
+{
+	CODEC_RAW(codec, watch->hash_secret);
+	codec_u32(codec, &watch->prefix_size);
+	codec_u64(codec, &watch->name.low);
+	codec_u64(codec, &watch->name.high);
+}
+CODEC_ENCODER(record_watch_encode, watch_codec, struct record_watch)
+CODEC_ITERATOR(record_watch_next, watch_codec, struct record_watch)
+
 void records_begin_add_if(const struct record_condition *condition, struct packer *step)
 {
 	pack_u8(step, RECORDS_ADD_IF);
@@ -56,6 +66,7 @@ uint8_t records_step_kind(struct bytes step)
 	struct unpacker items;
 	struct record_row row;
 	struct record_cursor cursor;
+	struct record_watch watch;
 	unsigned count = 0;
 
 	unpack_init(&items, records_step_split(step, &condition));
@@ -64,6 +75,8 @@ uint8_t records_step_kind(struct bytes step)
 	while (kind == RECORDS_ADD && record_row_next(&items, &row))
 		count++;
 	while (kind == RECORDS_DELIVERED && record_cursor_next(&items, &cursor))
+		count++;
+	if (kind == RECORDS_WATCH && record_watch_next(&items, &watch))
 		count++;
 	for (uint64_t last = 0; kind == RECORDS_PRUNE && !items.bad && !unpack_end(&items); count++) {
 		const uint64_t position = unpack_u64(&items);

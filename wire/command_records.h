@@ -11,6 +11,7 @@ enum records_step {
 	RECORDS_DELIVERED, /* struct record_cursor. They replace all of the shard's cursors. */
 	RECORDS_PRUNE,	   /* The positions of the rows to delete, as u64, rising. */
 	RECORDS_ADD_IF,	   /* Level 5: struct record_condition, and then a whole RECORDS_ADD step. */
+	RECORDS_WATCH,	   /* Level 5: one struct record_watch. */
 };
 enum {
 	RECORD_BODY_MAX = 704, /* Bytes. */
@@ -40,6 +41,14 @@ struct record_condition {
 };
 enum { RECORD_CONDITION_HEAD_SIZE = 1 + 4 + 8 }; /* Bytes that a RECORDS_ADD_IF adds, besides its key. */
 
+/* A key or prefix whose deletions the shard is to note (server/replica/erasure/absences.h). */
+struct record_watch {
+	uint8_t hash_secret[HASH_SECRET_SIZE];
+	uint32_t prefix_size; /* 0 for a key. */
+	struct hash128 name;
+};
+enum { RECORDS_WATCH_SIZE = 1 + HASH_SECRET_SIZE + 4 + 16 }; /* Of the step. */
+
 /* Begins a RECORDS_ADD_IF. The caller appends the RECORDS_ADD. */
 void records_begin_add_if(const struct record_condition *condition, struct packer *step);
 /* Returns the RECORDS_ADD within a RECORDS_ADD_IF, or nothing if that is malformed. Returns any other step whole, with
@@ -48,9 +57,11 @@ struct bytes records_step_split(struct bytes step, struct record_condition *cond
 
 void record_row_encode(const struct record_row *row, struct packer *packer);
 void record_cursor_encode(const struct record_cursor *cursor, struct packer *packer);
+void record_watch_encode(const struct record_watch *watch, struct packer *packer);
 /* These return false at the end, and for a malformed item, which sets unpacker->bad. */
 bool record_row_next(struct unpacker *unpacker, struct record_row *row);
 bool record_cursor_next(struct unpacker *unpacker, struct record_cursor *cursor);
+bool record_watch_next(struct unpacker *unpacker, struct record_watch *watch);
 uint8_t records_step_kind(struct bytes step); /* enum records_step, or 0 if the step is malformed. */
 
 /* The ID of the record that a subject's job leaves. `row` is the type of its outbox row, or 0 for the record of the

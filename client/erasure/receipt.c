@@ -161,8 +161,8 @@ static bool merge_target(const struct receipt *receipt, struct bytes after, stru
 		if (entry.partial && !all_have_listed(receipt, entry.target)) {
 			entry.listed = false;
 			if (entry.excluded)
-				entry.problem = bytes_text(
-					"a node that may know when the subject was erased has not listed them");
+				entry.problem =
+					bytes_text("a node that may know when the name was erased has not listed them");
 		}
 		const bool excluded = entry.excluded && (order < 0 || merged->excluded);
 		const struct bytes problem = order < 0 || !entry.excluded ? entry.problem : merged->problem;

@@ -32,7 +32,8 @@
 	FEATURE(records, struct shard_records)                                                                         \
 	FEATURE(copy_check, struct copy_check)                                                                         \
 	FEATURE(holds, struct holds)                                                                                   \
-	FEATURE(retention, struct retention)
+	FEATURE(retention, struct retention)                                                                           \
+	FEATURE(absences, struct absences)
 
 /* HANDLER(kind, function) for the commands that the core does not apply itself. See change_fn in apply.h. */
 #define FEATURE_COMMANDS(HANDLER)                                                                                      \
@@ -154,10 +155,10 @@ HOOKS(on_row_expiring, void, (struct driver *, struct change_record *, struct by
 	feed_capture_expiry);
 HOOKS(on_row_deleted, void, (struct driver *, struct change_record *, const struct row_change *),
 	deletion_stamps_note, expire_row_replaced, markers_row_changed, sweeps_row_deleted, uploads_row_deleted,
-	feed_capture_row, holds_row_changed);
+	feed_capture_row, holds_row_changed, absences_row_deleted);
 /* Each gets the finished record of every entry, whatever its outcome, and may add rows to its batch. */
 HOOKS(change_consumers, enum status, (struct driver *, const struct change_record *),
-	archive_consume, obsolete_consume, effects_consume, feed_capture_consume, records_consume);
+	archive_consume, obsolete_consume, effects_consume, feed_capture_consume, records_consume, absences_consume);
 
 /* --- Reporting outcomes --- */
 

@@ -118,8 +118,8 @@ struct exclusion_doubts {
 	const char *strayed; /* If a lost map change may have put the name in its backups of another policy. */
 };
 /* Appends the target's entry of policy/erasure/backups.h. False if its listing is not there yet. `left_us` is the Unix
- * time by which the node's records show the subject's last erasure to have ended: 0 if they show none, and UINT64_MAX
- * if they do not tell. */
+ * time by which the node's replicas show the name to have last left them: 0 if they show that it never did, and
+ * UINT64_MAX if they do not tell. */
 bool exclusion_request_report(struct node *node, const struct erase_request *request, uint64_t target,
 	uint64_t since_ns, uint64_t left_us, const struct exclusion_doubts *doubts, struct packer *packer) MUST;
 /* Appends an entry for each target of a predecessor that is not attached, and may hold what the request erases. */

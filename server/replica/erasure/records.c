@@ -4,6 +4,7 @@
 #include <assert.h>
 
 #include "policy/map/subject.h"
+#include "server/replica/erasure/absences.h"
 #include "server/replica/feature.h"
 #include "wire/txn.h"
 
@@ -181,6 +182,7 @@ enum status records_apply(struct driver *driver, struct change_record *change)
 	enum status status = STATUS_OK;
 	struct record_condition condition;
 	struct key_state row = { 0 };
+	struct record_watch watch;
 	struct unpacker items;
 
 	unpack_init(&items, records_step_split(change->command.value, &condition));
@@ -190,6 +192,8 @@ enum status records_apply(struct driver *driver, struct change_record *change)
 		return status;
 	const uint8_t step = unpack_u8(&items);
 
+	if (step == RECORDS_WATCH && record_watch_next(&items, &watch))
+		return absences_watch(driver, change, &watch);
 	if (step == RECORDS_ADD)
 		status = add_new_rows(driver, change, &items);
 	else if (step == RECORDS_DELIVERED)

@@ -27,6 +27,7 @@
 #include "server/node/erasure/erase_search.h"
 #include "server/node/erasure/erasure.h"
 #include "server/node/node_internal.h"
+#include "server/replica/erasure/absences.h"
 #include "server/replica/group_driver_internal.h"
 #include "server/replica/subject/alias_owners.h"
 #include "server/replica/txn/intents.h"
@@ -1063,6 +1064,35 @@ static void a_pruned_record_leaves_the_index_of_a_later_one(void **state)
 	assert_int_equal(driver_records(driver)->count, count);
 }
 
+static uint64_t absent_since(const char *name, bool is_prefix)
+{
+	return driver_name_absent_since(replica_of("near")->driver, is_prefix ? (uint32_t)strlen(name) : 0,
+		hash_keyed(bytes_text(name), map()->hash_secret));
+}
+
+/* BR3 */
+static void a_shard_notes_deletions_under_erased_names(void **state)
+{
+	(void)state;
+	assert_int_equal(absent_since("a/w/1", false), 0);
+	begin_poll(ERASE_KEY, "a/w/1", "a/w/1");
+	settle();
+	begin_poll(ERASE_PREFIX, "a/w/", "a/w/");
+	settle();
+	const uint64_t key = absent_since("a/w/1", false), prefix = absent_since("a/w/", true);
+
+	assert_true(key != 0 && prefix != 0);
+	apply_part("near", TXN_DELETE, bytes_text("a/x/1"), (struct command){ 0 });
+	begin_poll(ERASE_PREFIX, "a/w/", "a/w/");
+	settle();
+	assert_int_equal(absent_since("a/w/", true), prefix);
+	apply_part("near", TXN_DELETE, bytes_text("a/w/10"), (struct command){ 0 });
+	assert_int_equal(absent_since("a/w/1", false), key);
+	assert_true(absent_since("a/w/", true) > prefix);
+	apply_part("near", TXN_DELETE, bytes_text("a/w/1"), (struct command){ 0 });
+	assert_true(absent_since("a/w/1", false) > key);
+}
+
 /* --- legal holds --- */
 
 static void a_record_with_a_stale_condition_is_not_added(void **state)
@@ -1186,6 +1216,7 @@ int main(void)
 		cmocka_unit_test_setup(a_record_that_cannot_be_decoded_is_not_added, with_target),
 		cmocka_unit_test_setup(a_deleted_policys_replica_stays_until_its_records_are_handed_over, with_target),
 		cmocka_unit_test_setup(a_pruned_record_leaves_the_index_of_a_later_one, with_target),
+		cmocka_unit_test_setup(a_shard_notes_deletions_under_erased_names, with_target),
 		cmocka_unit_test_setup(a_record_is_pruned_only_once_older_backups_are_refused, with_target),
 	};
 	return cmocka_run_group_tests(tests, set_up, tear_down);

@@ -15,6 +15,7 @@
 #include "server/node/meta_change.h"
 #include "server/node/subject/request.h"
 #include "server/node/subject/hold_rows.h"
+#include "server/replica/erasure/absences.h"
 #include "server/replica/hold/holds.h"
 
 static_assert((int)EXCLUSION_RECORD_POLICIES_MAX >= (int)ERASE_POLICIES_MAX, "a record lists a request's policies");
@@ -255,6 +256,25 @@ static bool takes_record(const struct node *node, const struct erase_poll *poll,
 	return poll->request.kind != ERASE_SUBJECT || map_shard_has(shard, poll->query.subject.low);
 }
 
+/* A receipt does not wait for this step. If it is lost, the shard watches the name from a later poll on. */
+static void watch_deletions(struct node *node, const struct erase_poll *poll, struct hosted *hosted)
+{
+	const struct cluster_map *map = node_map_in_force(node);
+	struct record_watch watch = { .prefix_size = poll->request.prefix_size, .name = poll->request.name_hash };
+	uint8_t step[RECORDS_WATCH_SIZE];
+	struct packer packer;
+
+	if (!erase_is_of_keys(poll->request.kind) || !map_feature(map, FEATURE_ERASE_FOUND) ||
+		!driver_leads(hosted->driver) || !driver_rows_whole(hosted->driver) ||
+		driver_name_absent_since(hosted->driver, watch.prefix_size, watch.name) != 0)
+		return;
+	memcpy(watch.hash_secret, map->hash_secret, sizeof(watch.hash_secret));
+	pack_init(&packer, step, sizeof(step));
+	pack_u8(&packer, RECORDS_WATCH);
+	record_watch_encode(&watch, &packer);
+	erasure_records_submit(node, hosted, pack_result(&packer));
+}
+
 void erase_exclude_record(struct node *node, struct erase_poll *poll, bool first)
 {
 	struct exclusion items[ERASE_POLICIES_MAX];
@@ -268,6 +288,7 @@ void erase_exclude_record(struct node *node, struct erase_poll *poll, bool first
 
 		if (!takes_record(node, poll, hosted))
 			continue;
+		watch_deletions(node, poll, hosted);
 		struct buffer *step = records_of(node, poll, hosted, items, count);
 
 		(void)await_records(node, poll, hosted, step, !first || driver_leads(hosted->driver));
@@ -466,37 +487,67 @@ static bool may_have_unplaced(const struct cluster_map *map, const struct erase_
 	return false;
 }
 
-/* A released domctl cannot verify a receipt with a shortened list, so a subject's first receipt has none unless a
+/* The version at which this replica first recorded the subject, or last lost a key of the name; 0 if it has none. */
+static uint64_t first_polled(const struct erase_poll *poll, const struct hosted *hosted)
+{
+	struct record_found first;
+
+	if (!driver_rows_whole(hosted->driver))
+		return 0;
+	if (erase_is_of_keys(poll->request.kind))
+		return driver_name_absent_since(hosted->driver, poll->request.prefix_size, poll->request.name_hash);
+	return driver_record_find(hosted->driver, record_id_of_subject(poll->query.subject, 0), &first) == STATUS_OK
+		       ? first.version
+		       : 0;
+}
+
+/* A released domctl cannot verify a receipt with a shortened list, so a name's first receipt has none unless a
  * target has a deadline. Its later ones may come after the records have been pruned. */
 static bool may_shorten_lists(const struct node *node, const struct erase_poll *poll)
 {
 	const struct backup_state *state = &node_map_in_force(node)->backup;
 	const uint64_t polled_us = node_time(node).wall_us - (node_now_ns(node) - poll->answer.start.ns) / 1000;
-	struct record_found first;
 
 	for (uint32_t i = 0; i < state->target_count; i++)
 		if (state->targets[i].schedule.erase_within_s != 0)
 			return true;
 	for (size_t i = 0; i < node_hosted_slots(node); i++) {
 		const struct hosted *hosted = node_hosted_at(node, i);
+		const uint64_t first = takes_record(node, poll, hosted) ? first_polled(poll, hosted) : 0;
 
-		if (takes_record(node, poll, hosted) && driver_rows_whole(hosted->driver) &&
-			driver_record_find(hosted->driver, record_id_of_subject(poll->query.subject, 0), &first) ==
-				STATUS_OK &&
-			backup_cut_us(first.version) + REPEAT_AFTER_US < polled_us)
+		if (first != 0 && backup_cut_us(first) + REPEAT_AFTER_US < polled_us)
 			return true;
 	}
 	return false;
 }
 
-/* BR1: `left_us` of exclusion_request_report(). A job's record is dated when the job begins, and that of the subject's
- * first poll after it shows when it had ended. A key leaves no record when it is deleted. */
-static uint64_t subject_left_us(const struct node *node, const struct erase_poll *poll)
+/* BR1: a job's record is dated when the job begins, and that of the subject's first poll after it shows when it had
+ * ended. BR3: a key leaves no record when it is deleted, so the shard must have watched its name. */
+static uint64_t left_replica_us(const struct erase_poll *poll, const struct hosted *hosted)
+{
+	const uint64_t first = first_polled(poll, hosted);
+	struct record_found job;
+
+	if (erase_is_of_keys(poll->request.kind))
+		return first != 0 ? backup_cut_us(first) + 1 : UINT64_MAX;
+	const enum status status =
+		driver_rows_whole(hosted->driver)
+			? driver_record_find(
+				  hosted->driver, record_id_of_subject(poll->query.subject, SUBJECT_ROW_ERASED), &job)
+			: STATUS_BUSY;
+
+	if (status == STATUS_NOT_FOUND)
+		return 0;
+	return status == STATUS_OK && first >= job.version ? backup_cut_us(first) : UINT64_MAX;
+}
+
+/* `left_us` of exclusion_request_report(). */
+static uint64_t name_left_us(const struct node *node, const struct erase_poll *poll)
 {
 	const struct cluster_map *map = node_map_in_force(node);
 	uint64_t left_us = 0;
 
-	if (!poll->query.level5 || poll->request.kind != ERASE_SUBJECT || poll->recovered ||
+	if (!poll->query.level5 || poll->request.kind == ERASE_OLD_HOME || poll->recovered ||
 		lost_changes_concern(map, &poll->request) || !may_shorten_lists(node, poll))
 		return UINT64_MAX;
 	for (uint32_t i = 0; i < poll->request.policy_count; i++) {
@@ -507,25 +558,9 @@ static uint64_t subject_left_us(const struct node *node, const struct erase_poll
 	}
 	for (size_t i = 0; i < node_hosted_slots(node); i++) {
 		const struct hosted *hosted = node_hosted_at(node, i);
-		struct record_found job, first;
+		const uint64_t at_us = takes_record(node, poll, hosted) ? left_replica_us(poll, hosted) : 0;
 
-		if (!takes_record(node, poll, hosted))
-			continue;
-		const enum status status =
-			driver_rows_whole(hosted->driver)
-				? driver_record_find(hosted->driver,
-					  record_id_of_subject(poll->query.subject, SUBJECT_ROW_ERASED), &job)
-				: STATUS_BUSY;
-
-		if (status == STATUS_NOT_FOUND)
-			continue;
-		if (status != STATUS_OK ||
-			driver_record_find(hosted->driver, record_id_of_subject(poll->query.subject, 0), &first) !=
-				STATUS_OK ||
-			first.version < job.version)
-			return UINT64_MAX;
-		if (backup_cut_us(first.version) > left_us)
-			left_us = backup_cut_us(first.version);
+		left_us = at_us > left_us ? at_us : left_us;
 	}
 	return left_us;
 }
@@ -565,7 +600,7 @@ void erase_exclude_report(struct node *node, struct erase_poll *poll)
 		poll->answer.awaits_targets |= stored != EXCLUSION_DONE;
 		if (stored == EXCLUSION_PENDING ||
 			(erased && !exclusion_request_report(node, &poll->request, at->id, poll->answer.start.ns,
-					   subject_left_us(node, poll), &doubts, &packer)))
+					   name_left_us(node, poll), &doubts, &packer)))
 			erase_poll_wait(poll, "it is waiting for backup target ", 0, at->name);
 	}
 	if (erased)
