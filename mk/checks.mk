@@ -61,7 +61,7 @@ help:
 	  'make bench-access       the cost of access control and of the access log; ROUNDS=' \
 	  'make bench-encryption   the cost of encryption at rest for writes and for gets from disk; ROUNDS= RECORDS=' \
 	  'make bench-erasure      bytes read and written to erase one subject; MEGABYTES=, SHARDS=1, or ALIASES=1000000' \
-	  'make bench-erase-list   a list of 10,000 erasures, then 2,000 at once; CUSTOMERS=, AT_ONCE=' \
+	  'make bench-erase-list   a list of 10,000 erasures, then 2,000 at once; CUSTOMERS=, AT_ONCE=, S3=1' \
 	  'make bench-check        CPU time of the background copy check; MEGABYTES=' \
 	  'make bench-aliases      lookups at 100,000 and 1,000,000 aliases; ALIASES=' \
 	  'make bench-feed         what a feed costs writers; ROUNDS=, or OUTAGE=600 for seconds without a consumer' \

@@ -15,8 +15,7 @@ $(OUT)/bin/age-target: $(call objects,bench/backup/age.c) $(call archives,$(USES
 
 .PHONY: bench-exclusions
 bench-exclusions: all driver-python
-	$(Q)python3 -m zipfile -e $(DRIVERS_OUT)/domicile-*.whl $(OUT)/bench-python
-	$(Q)PATH="$(abspath $(OUT))/bin:$$PATH" PYTHONPATH=bench/scale:tests/lib:$(OUT)/bench-python domctl demo -q lan3 \
+	$(Q)PATH="$(abspath $(OUT))/bin:$$PATH" PYTHONPATH=bench/scale:tests/lib:$(PYTHON_SITE) domctl demo -q lan3 \
 	  --no-measure --policies bench/erasure.yaml -- bench/backup/exclusions.py $(call scale_flag,ERASURES,erasures)
 
 .PHONY: bench-backup

@@ -323,9 +323,9 @@ bench-erasure: all
 	  $(if $(MEGABYTES),--megabytes $(MEGABYTES)) $(if $(SHARDS),--shards $(SHARDS)) $(if $(ALIASES),--aliases $(ALIASES) --erasures 7)
 .PHONY: bench-erase-list
 bench-erase-list: all driver-python
-	$(Q)PATH=$(abspath $(OUT))/bin:$$PATH PYTHONPATH=$(abspath $(PYTHON_SITE)) \
+	$(Q)PATH=$(abspath $(OUT))/bin:$$PATH PYTHONPATH=$(abspath $(PYTHON_SITE)):tests/lib \
 	  domctl demo -q lan3 --policies bench/erasure.yaml -- bench/bench-erase-list \
-	  $(if $(CUSTOMERS),--customers $(CUSTOMERS)) $(if $(AT_ONCE),--at-once $(AT_ONCE))
+	  $(if $(CUSTOMERS),--customers $(CUSTOMERS)) $(if $(AT_ONCE),--at-once $(AT_ONCE)) $(if $(S3),--s3)
 .PHONY: bench-check
 bench-check: all
 	$(Q)PATH=$(abspath $(OUT))/bin:$$PATH DOMICILED_AUTOPILOT_SPLIT_SIZE=16TiB DOMICILED_AUTOPILOT_SPLIT_RATE=1000000 \

@@ -2,12 +2,14 @@
 """Compares the cost of a restore, a receipt and a prune after 100 erasures and after many, on S3 with 25 ms of delay.
 
 `make bench-exclusions` runs it in a demo cluster. Requests are those that the bucket gets, and CPU time is that of all
-nodes, while a command runs. Each figure is the median of three. Exits with 1 if one has more than doubled.
+nodes, while a command runs. Each figure is the mean of eight runs, which include a merge of the exclusions. The
+restore is of one subject, from a full backup that follows the erasures. Exits with 1 if one has more than doubled.
 """
 import argparse
 import asyncio
 import os
 import statistics
+import subprocess
 import sys
 import tempfile
 import time
@@ -20,7 +22,8 @@ import domicile
 from report import Report, progress
 from s3_mock import S3Mock
 
-FEW, DELAY_S, GROWTH_MAX, REPEATS, IN_FLIGHT = 100, 0.025, 2, 3, 400
+FEW, DELAY_S, GROWTH_MAX, REPEATS, IN_FLIGHT = 100, 0.025, 2, 8, 400
+TOMBSTONE_S = 75  # Until then, a home has a row for each erased subject.
 BATCHES_MAX = 50  # With more, the nodes have not finished merging.
 KEPT = "cust1/kept"
 
@@ -50,16 +53,16 @@ def measure(bucket: S3Mock, prepare: Callable[[], object], *command: str) -> Cos
     costs = []
     for _ in range(REPEATS):
         prepare()
-        time.sleep(3)  # For the archive and the index to catch up.
+        time.sleep(2)  # For the archive and the index to catch up.
         requests, used_ms = bucket.counts.total(), cpu_ms()
         cluster.domctl(*command)
         costs.append(Cost(bucket.counts.total() - requests, cpu_ms() - used_ms))
-    return Cost(statistics.median(cost.requests for cost in costs), statistics.median(cost.cpu_ms for cost in costs))
+    return Cost(statistics.mean(cost.requests for cost in costs), statistics.mean(cost.cpu_ms for cost in costs))
 
 
 def measure_all(bucket: S3Mock, scratch: Path) -> dict[str, Cost]:
     cluster.domctl("key", "put", f"{KEPT}/name", "x")
-    cluster.domctl("backup", "create", "--full", "--wait")
+    cluster.operate("backup", "create", "--full")
     cluster.wait_until("the exclusions are merged", lambda: len(bucket.objects("target/exclusions/")) <= BATCHES_MAX,
                        seconds=600)
     cluster.domctl("backup", "prune", "--keep", "1s", "--confirm", "target")
@@ -83,13 +86,15 @@ def main() -> int:
     with S3Mock() as bucket, tempfile.TemporaryDirectory() as name:
         scratch = Path(name)
         os.environ.update(bucket.environment())
-        cluster.domctl("backup", "keygen", str(scratch / "key"))
+        subprocess.run(["domctl", "backup", "keygen", scratch / "key"], capture_output=True, check=True)
         cluster.domctl("backup", "target", "add", "target", bucket.url("target"), "--place", "lan",
                        "--key-file", str(scratch / "key"))
+        cluster.domctl("key", "put", f"{KEPT}/name", "x")  # Older than every erasure.
         asyncio.run(erase(range(FEW)))
         before = measure_all(bucket, scratch)
         progress(f"erasing {many - FEW} subjects")
         asyncio.run(erase(range(FEW, many)))
+        time.sleep(TOMBSTONE_S)
         after = measure_all(bucket, scratch)
     report.heading(f"After {FEW} and after {many} erasures")
     for command, costs in before.items():
