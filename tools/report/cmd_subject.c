@@ -142,7 +142,7 @@ static void describe_home(const struct subject_report *command, json_t *home)
 	}
 	set(home, "copies", copies);
 	set(home, "countries", countries);
-	set(home, "rule", policy != NULL ? rule_in_words(policy) : json_array());
+	set(home, "rule", policy != NULL ? rule_in_words(policy, true) : json_array());
 }
 
 static bool has_lived_in(const struct subject_report *command, const char *policy)
@@ -232,6 +232,13 @@ static json_t *verdict_sentence(const json_t *document, size_t gaps)
 	else
 		held = json_sprintf("The database holds %zu item%s of this customer's data, in %s", keys, plural(keys),
 			json_string_value(countries));
+	if (json_is_string(field_of(document, "home.destination"))) {
+		json_t *moving = json_sprintf("%s while it moves the data to policy %s", json_string_value(held),
+			field_text(document, "home.destination"));
+
+		json_decref(held);
+		held = moving;
+	}
 	sentence = gaps == 0 ? json_sprintf("%s, and the records of the period are complete.", json_string_value(held))
 			     : json_sprintf("%s, and the evidence has %zu gap%s, so this report may omit something.",
 				       json_string_value(held), gaps, plural(gaps));

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/time_units.h"
 #include "policy/map/subject.h"
 #include "tools/report/access_gaps.h"
 #include "tools/report/backups.h"
@@ -107,6 +108,16 @@ static json_t *request_count(const struct sources *sources, const char *name, ui
 
 /* --- one policy -------------------------------------------------------------------------------------- */
 
+/* Only the map has the whole rule, and only its present version. */
+static json_t *version_in_words(const struct rule_version *version)
+{
+	const struct cluster_map *map = version->cluster->ancestor == NULL ? version->cluster->map : NULL;
+	const struct policy *present = map != NULL ? map_policy_by_name(map, version->rules.name) : NULL;
+	const bool is_present = present != NULL && present->epoch == version->rules.epoch;
+
+	return rule_in_words(is_present ? present : &version->rules, is_present);
+}
+
 /* Versions that read alike are shown as one. */
 static json_t *rule_rows(const struct policy_history *policy, struct interval period)
 {
@@ -114,7 +125,7 @@ static json_t *rule_rows(const struct policy_history *policy, struct interval pe
 	struct interval time = { 0 };
 
 	for (const struct rule_version *at = policy->versions; at < policy->versions + policy->version_count; at++) {
-		json_t *sentences = rule_in_words(&at->rules);
+		json_t *sentences = version_in_words(at);
 
 		if (last == NULL || !json_equal(sentences, json_object_get(last, "sentences"))) {
 			last = json_pack("{sO}", "sentences", sentences);
@@ -202,6 +213,8 @@ static void check_backup_place(
 	const struct interval excluded =
 		excluded_time(sources, policy, place, written_us != 0 ? written_us : oldest_us);
 	const bool none_left = json_is_integer(json_object_get(row, "kept")) && oldest_us == 0;
+	/* Retention may have kept them for this long after the last was written. */
+	const uint64_t gone_us = excluded.from_us + field_u64(row, "keep_s") * SECOND_US;
 
 	if (excluded.until_us == 0)
 		return;
@@ -210,8 +223,8 @@ static void check_backup_place(
 			"Backups remain in a location that the rule excluded in this time.", "");
 	else
 		report_add_gap(sources->report,
-			(struct report_gap){ "backups",
-				!none_left || excluded.from_us >= sources->report->period.from_us, excluded, NULL },
+			(struct report_gap){
+				"backups", !none_left || gone_us >= sources->report->period.from_us, excluded, NULL },
 			"Policy %s was backed up to %s, which its rule later excluded. %s", policy->name, place,
 			none_left ? "No backup is left there, but the time of their deletion is not recorded."
 				  : "It is unknown whether those backups were deleted.");

@@ -44,8 +44,8 @@ static void write_requests(FILE *out, const json_t *policy, const char *field, c
 	const uint64_t count = field_u64(policy, field);
 
 	if (json_is_integer(field_of(policy, field)))
-		fprintf(out, "<p>The access log has accepted requests to %s %" PRIu64 " customer%s.</p>\n", action,
-			count, plural(count));
+		fprintf(out, "<p>The database was asked to %s %" PRIu64 " customer%s.</p>\n", action, count,
+			plural(count));
 }
 
 static void write_erasures(FILE *out, const json_t *policy)

@@ -44,7 +44,7 @@ static void add_sentence(json_t *sentences, const char *before, json_t *words, c
 	json_decref(words);
 }
 
-json_t *rule_in_words(const struct policy *rules)
+json_t *rule_in_words(const struct policy *rules, bool is_whole)
 {
 	json_t *sentences = json_array();
 
@@ -59,7 +59,9 @@ json_t *rule_in_words(const struct policy *rules)
 		append_text(sentences, "Must be encrypted on disk.");
 	add_sentence(sentences, "Deleted data must leave the servers' disks within ",
 		duration_in_words(rules->erase_within_s), "");
-	if (rules->access_log_keep_s > 0)
+	if (!is_whole)
+		append_text(sentences, "Any rule on encryption, retention or logging is not on record for this time.");
+	else if (rules->access_log_keep_s > 0)
 		add_sentence(sentences, "Access is logged, and the log is kept for ",
 			duration_in_words(rules->access_log_keep_s), "");
 	else

@@ -7,6 +7,7 @@
 
 #include "policy/rules.h"
 
-json_t *rule_in_words(const struct policy *rules); /* A new array of sentences. */
+/* A new array of sentences. Unless `is_whole`, the rules are a ledger's, which has only the fields of level 1. */
+json_t *rule_in_words(const struct policy *rules, bool is_whole);
 
 #endif

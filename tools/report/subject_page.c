@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "tools/cli/form.h"
 #include "tools/report/html.h"
 #include "tools/report/report.h"
 
@@ -92,6 +93,20 @@ static void backup_policy_cell(FILE *out, const json_t *backup, const struct htm
 		html_element(out, "small", "cannot be ruled out");
 }
 
+/* The library escapes every byte above ASCII. The page shows the name as it does in the other tables. */
+static void escaped_name_cell(FILE *out, const json_t *row, const struct html_column *column)
+{
+	struct owned_bytes name = { 0 };
+	const char *why;
+	char *text = form_decode(FORM_ESCAPE, field_text(row, column->field), &name, &why)
+			     ? form_encode(FORM_UTF8, owned(&name))
+			     : NULL;
+
+	html_code(out, text != NULL ? text : field_text(row, column->field));
+	free(text);
+	free(name.data);
+}
+
 /* A member that is null could not be read, and the gaps say why. */
 static void write_list(FILE *out, const json_t *rows, const struct html_column *columns, const char *empty)
 {
@@ -113,8 +128,11 @@ static void write_erasure(FILE *out, const json_t *erasure)
 		fputs(".", out);
 	}
 	fputs("</p>\n", out);
-	for (size_t i = 0; i < json_array_size(waits); i++)
-		html_element(out, "p", field_text(json_array_get(waits, i), "what"));
+	for (size_t i = 0; i < json_array_size(waits); i++) {
+		fputs("<p>Still open: ", out);
+		html_text(out, field_text(json_array_get(waits, i), "what"));
+		fputs(".</p>\n", out);
+	}
 }
 
 static void write_home(FILE *out, const json_t *home)
@@ -171,7 +189,7 @@ static void write_holds(FILE *out, const json_t *document)
 		{ "From", "placed", 15, html_cell_time, NULL }, { "Until", "until", 15, html_cell_time, "Its release" },
 		{ 0 } };
 	static const struct html_column erasures[] = { { "Erasure that waits for the holds to end", "name", 70,
-							       html_cell_code, "The customer" },
+							       escaped_name_cell, "The customer" },
 		{ "Requested", "requested", 30, html_cell_time, NULL }, { 0 } };
 
 	html_element(out, "h2", "Legal holds");
