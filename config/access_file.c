@@ -27,7 +27,7 @@ static bool read_flags(
 	if (list->kind != YAML_LIST || list->count == 0)
 		return schema_mistake(reader, node, what,
 			names == access_right_names
-				? "write [read, write, home, erase, hold] or some of them; to grant nothing, "
+				? "write [read, write, home, erase, hold, list] or some of them; to grant nothing, "
 				  "omit the prefix"
 				: "write admin or auditor; for no role, omit the line");
 	for (const struct yaml_node *item = list->first; item != NULL; item = item->next) {

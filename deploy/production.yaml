@@ -68,6 +68,9 @@ access:
     client:dpo: # The data protection officer, who may also erase keys and prefixes, and place legal holds.
       grants:
         "": [read, write, home, erase, hold]
+    client:auditor: # For the auditor's report on a customer: the names of keys and aliases, but no values.
+      grants:
+        "cust/": [list]
 
 # The secrets of HTTP tokens and Redis users. `cluster prepare` creates missing files in secrets/.
 credentials:

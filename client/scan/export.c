@@ -11,7 +11,7 @@ void export_page_start(struct dom_call *call)
 		.operation = OPERATION_SCAN,
 		.level = READ_STRONG,
 		.after = from->last,
-		.listing = { .flags = LISTING_EXPORT | (from->manifest.size > 0 ? LISTING_CHUNKS : 0),
+		.listing = { .flags = listing_of(call)->flags | (from->manifest.size > 0 ? LISTING_CHUNKS : 0),
 			.snapshot = from->snapshot,
 			.chunk = from->chunk },
 		.only_node = from->node,

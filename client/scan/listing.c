@@ -121,6 +121,15 @@ dom_call *dom_subject_export(dom_client *client, dom_bytes subject, dom_bytes cu
 	return submit(client, &range, none, LISTING_EXPORT, options);
 }
 
+dom_call *listing_export_names(dom_client *client, dom_bytes subject, dom_bytes cursor)
+{
+	const dom_range range = {
+		.size = sizeof(range), .prefix = subject, .cursor = cursor, .flags = DOM_RANGE_KEYS_ONLY
+	};
+
+	return submit(client, &range, none, LISTING_EXPORT, NULL);
+}
+
 dom_bytes dom_call_cursor(const dom_call *call)
 {
 	const char *next = dom_call_status(call) == DOM_OK ? listing_of(call)->next : NULL;

@@ -19,6 +19,9 @@ struct listing {
 dom_call *listing_scan_after(
 	dom_client *client, const dom_range *range, struct bytes after, const dom_options *options);
 
+/* dom_subject_export() without the values, for which the right `list` is enough. Level 5. */
+dom_call *listing_export_names(dom_client *client, dom_bytes subject, dom_bytes cursor);
+
 /* The rest runs on the loop. */
 
 bool listing_has_cursor(const dom_call *call);		/* False for dom_scan(). */

@@ -102,7 +102,8 @@ bool access_any_under(const struct access_caller *caller, uint8_t rights, struct
 }
 
 /* Merges the sorted grants of the caller's two records. */
-void access_encode_readable(const struct access_caller *caller, struct bytes prefix, struct packer *packer)
+void access_encode_readable(
+	const struct access_caller *caller, uint8_t rights, struct bytes prefix, struct packer *packer)
 {
 	const struct access_table *table = caller->table;
 	uint32_t at[CALLER_ENTRIES] = { 0 }, end[CALLER_ENTRIES] = { 0 };
@@ -120,7 +121,7 @@ void access_encode_readable(const struct access_caller *caller, struct bytes pre
 
 		if (!bytes_starts_with(prefix_at(table, position), prefix))
 			return;
-		if ((table->nodes[position].rights & ACCESS_READ) != 0)
+		if ((table->nodes[position].rights & rights) != 0)
 			access_grant_encode((struct access_grant){ prefix_at(table, position), ACCESS_READ }, packer);
 	}
 }

@@ -23,8 +23,10 @@ uint8_t access_roles(const struct access_caller *caller);
 uint8_t access_rights(const struct access_caller *caller, struct bytes key);
 /* Whether some key with this prefix has one of the rights. */
 bool access_any_under(const struct access_caller *caller, uint8_t rights, struct bytes prefix);
-/* Encodes the grants below `prefix` that allow reading, in ascending order, for policy/access/key_filter.h. */
-void access_encode_readable(const struct access_caller *caller, struct bytes prefix, struct packer *packer);
+/* Encodes the grants below `prefix` that have one of the rights, in ascending order, for
+ * policy/access/key_filter.h. */
+void access_encode_readable(
+	const struct access_caller *caller, uint8_t rights, struct bytes prefix, struct packer *packer);
 
 /* What an erasure needs besides the rights to delete the name: ACCESS_ERASE or nothing. */
 static inline uint8_t access_erasure_right(const struct access_table *table)

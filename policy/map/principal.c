@@ -7,7 +7,7 @@
 
 enum { LABEL_SIZE_MAX = 63 };
 
-const char *const access_right_names[ACCESS_RIGHT_COUNT + 1] = { "read", "write", "home", "erase", "hold" };
+const char *const access_right_names[ACCESS_RIGHT_COUNT + 1] = { "read", "write", "home", "erase", "hold", "list" };
 const char *const access_role_names[ACCESS_ROLE_COUNT + 1] = { "admin", "operator", "auditor" };
 
 static const char *const kind_prefixes[] = {

@@ -29,11 +29,12 @@ enum access_right {
 	ACCESS_HOME = 4,
 	ACCESS_ERASE = 8,
 	ACCESS_HOLD = 16,
+	ACCESS_LIST = 32,	   /* The names of a subject's keys and aliases, which ACCESS_READ shows too. */
 	ACCESS_RIGHTS_LEVEL_4 = 7, /* All that exist below feature level 5. */
-	ACCESS_RIGHTS_ALL = 31,
+	ACCESS_RIGHTS_ALL = 63,
 };
 enum access_role { ACCESS_ROLE_ADMIN = 1, ACCESS_ROLE_OPERATOR = 2, ACCESS_ROLE_AUDITOR = 4, ACCESS_ROLES_ALL = 7 };
-enum { ACCESS_RIGHT_COUNT = 5, ACCESS_ROLE_COUNT = 3 };
+enum { ACCESS_RIGHT_COUNT = 6, ACCESS_ROLE_COUNT = 3 };
 /* Names by bit position. Both lists end with NULL. */
 extern const char *const access_right_names[ACCESS_RIGHT_COUNT + 1];
 extern const char *const access_role_names[ACCESS_ROLE_COUNT + 1];

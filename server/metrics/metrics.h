@@ -189,7 +189,7 @@ enum metric_kind { METRIC_GAUGE, METRIC_COUNTER, METRIC_HISTOGRAM, METRIC_INFO }
 	X(ACCESS_WOULD_DENY, "access_would_deny", COUNTER, "", "missing",                                              \
 		"Requests that were served only because access control is off. Counted from the first grant")          \
 	X(ACCESS_DENIED, "access_denied", COUNTER, "", "missing",                                                      \
-		"Requests refused by access control. missing: read, write, home, erase, hold, role")                   \
+		"Requests refused by access control. missing: read, write, home, erase, hold, list, role")             \
 	X(TXN_PIECES, "txn_pieces", COUNTER, "", "result",                                                             \
 		"Pieces of cross-shard transactions answered by this node. result: prepared, conflict, aborted, "      \
 		"read_lock")                                                                                           \

@@ -86,6 +86,7 @@ struct pending {
 	uint64_t connection, request, group, policy;
 	uint8_t kind;		 /* That of its type. */
 	uint8_t operation, path; /* Of a client's request: enum operation, enum count_path. */
+	bool lists_names;	 /* It is a scan that returns only the names of a subject's keys, or its aliases. */
 	uint8_t status;		 /* Valid once `answered` is set. */
 	bool answered;
 	bool lock_timed_out; /* Its outcome is BUSY because a lock was not released in time. */

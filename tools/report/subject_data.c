@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "client/scan/listing.h"
 #include "client/subject/subject.h"
 #include "client/view/form.h"
 #include "tools/cli/errors.h"
@@ -41,7 +42,7 @@ static bool succeeds(struct reader *reader, dom_call *call, const char *part)
 	else if (reader->with_values)
 		reader->code = fail(reader->session.invocation, error_code_of(status, false),
 			"the report was not written",
-			status == DOM_ACCESS_DENIED ? "pass --no-values, which needs no right to read values" : NULL,
+			status == DOM_ACCESS_DENIED ? "pass --no-values, for which the right `list` is enough" : NULL,
 			"%s", dom_call_message(call));
 	else
 		report_add_gap(reader->report, (struct report_gap){ "data", true, .detail = dom_call_message(call) },
@@ -87,14 +88,16 @@ static void add_key(struct reader *reader, const dom_call *page, size_t row, jso
 
 static json_t *read_keys(struct reader *reader)
 {
+	const bool only_names = !reader->with_values && map_feature(reader->session.map, FEATURE_HOLDS);
 	json_t *keys = json_array();
 	dom_call *page = NULL;
 
 	do {
 		dom_call *previous = page;
+		const dom_bytes cursor = previous != NULL ? dom_call_cursor(previous) : (dom_bytes){ 0 };
 
-		page = dom_subject_export(reader->session.client, reader->name,
-			previous != NULL ? dom_call_cursor(previous) : (dom_bytes){ 0 }, NULL);
+		page = only_names ? listing_export_names(reader->session.client, reader->name, cursor)
+				  : dom_subject_export(reader->session.client, reader->name, cursor, NULL);
 		dom_call_free(previous);
 		if (!succeeds(reader, page, "data items")) {
 			json_decref(keys);
@@ -178,7 +181,8 @@ int subject_data_read(const struct invocation *invocation, struct bytes name, js
 						 "erasure", "keys", "aliases", "holds", "deferred_erasures"));
 	if (!reader.with_values && invocation->as_region == NULL && !subject_home_has_client(invocation->certs)) {
 		report_add_gap(report,
-			(struct report_gap){ "data", true, .detail = "there is no client-REGION.crt in --certs" },
+			(struct report_gap){ "data", true,
+				.detail = "--certs has no client-REGION.crt; one with the right `list` is enough" },
 			"The author of this report may not see the customer's present location, legal holds, data "
 			"items or other "
 			"names.");

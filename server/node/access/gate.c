@@ -157,6 +157,8 @@ bool access_recheck_read(struct node *node, const struct hosted *hosted, struct 
 		return true;
 	if (pending->read.parts != NULL)
 		ask.operation = OPERATION_GET_MANY;
+	if (pending->lists_names)
+		ask.listing.flags = LISTING_OF_NAMES;
 	const struct request_verdict verdict = judge(node, pending->actor.principal, &ask);
 	if (verdict.missing == 0)
 		return true;
@@ -181,13 +183,17 @@ bool node_access_scan_filter(const struct node *node, const struct pending *pend
 		return true;
 	const struct access_caller caller =
 		access_caller_of(&node_map_in_force(node)->access, bytes_text(pending->actor.principal));
+	const uint8_t rights = pending->lists_names ? ACCESS_READ | ACCESS_LIST : ACCESS_READ;
+
+	if ((access_rights(&caller, prefix) & rights) != 0)
+		return true;
 	pack_init(&packer, NULL, 0);
-	access_encode_readable(&caller, prefix, &packer);
+	access_encode_readable(&caller, rights, prefix, &packer);
 	*readable = buffer_new(packer.size);
 	if (*readable == NULL)
 		return false;
 	pack_init(&packer, (*readable)->data, (*readable)->size);
-	access_encode_readable(&caller, prefix, &packer);
+	access_encode_readable(&caller, rights, prefix, &packer);
 	return true;
 }
 

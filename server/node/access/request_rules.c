@@ -136,8 +136,12 @@ static struct request_verdict judge_range(const struct judged_request *request)
 		return needs(request, ACCESS_READ, request->ask->key, "the whole prefix");
 	if (operation_has_trait(request->ask->operation, REQUEST_OF_FEED)) /* A hidden row would be a gap. */
 		return needs(request, ACCESS_READ, request->ask->key, "the feed's whole prefix");
-	return verdict(access_any_under(request->caller, ACCESS_READ, request->ask->key), ACCESS_READ,
-		"any key with this prefix");
+	const bool only_names =
+		request->ask->operation == OPERATION_SCAN && request->ask->listing.flags == LISTING_OF_NAMES;
+	const uint8_t rights = only_names ? ACCESS_READ | ACCESS_LIST : ACCESS_READ;
+
+	return verdict(
+		access_any_under(request->caller, rights, request->ask->key), ACCESS_READ, "any key with this prefix");
 }
 
 /* The request may name the subject by any of its keys. A grant on "cust/42/" counts for the subject "cust/42". */
@@ -159,6 +163,11 @@ static struct request_verdict judge_hold_list(const struct judged_request *reque
 {
 	return verdict(
 		judge_subject(request, ACCESS_RIGHTS_ALL).missing != ACCESS_RIGHTS_ALL, ACCESS_READ, "this subject");
+}
+
+static struct request_verdict judge_alias_list(const struct judged_request *request)
+{
+	return judge_subject(request, judge_subject(request, ACCESS_LIST).missing == 0 ? ACCESS_LIST : ACCESS_READ);
 }
 
 static struct request_verdict judge_hold_edit(const struct judged_request *request)
@@ -194,7 +203,7 @@ struct request_verdict request_judge(
 	case RIGHTS_READ_PREFIX:
 		return judge_range(&request);
 	case RIGHTS_READ_SUBJECT:
-		return judge_subject(&request, ACCESS_READ);
+		return judge_alias_list(&request);
 	case RIGHTS_HOME_OF_SUBJECT:
 		return judge_subject(
 			&request, ACCESS_HOME | (ask->version == 0 ? access_erasure_right(caller->table) : 0));

@@ -73,6 +73,8 @@ static enum status fill_rows(struct scan_page *page, struct scan_walk *walk, con
 			return status == STATUS_END ? STATUS_OK : status;
 		if (bytes_equal(key, buffer_bytes(walk->query->after)))
 			continue;
+		if ((walk->query->flags & LISTING_KEYS_ONLY) != 0)
+			stored = (struct stored_value){ .version = stored.version, .expires_us = stored.expires_us };
 		const bool full = scan_page_is_full(page, walk->query, key.size + stored.value.size);
 		if (!full && !scan_page_add(page, key, &stored))
 			return STATUS_NO_MEMORY;

@@ -5,6 +5,7 @@
 
 #include "base/buffer.h"
 #include "server/node/access/gate.h"
+#include "server/node/access/request_rules.h"
 #include "server/node/access_log/access_log.h"
 #include "server/node/gateway/read.h"
 #include "server/node/node_job.h"
@@ -13,6 +14,7 @@
 #include "server/node/slices/slices.h"
 #include "server/node/subject/request.h"
 #include "server/replica/txn/intents.h"
+#include "wire/alias.h"
 
 enum {
 	REPLICA_JOBS_MAX = 64, /* A replica with this many pool jobs accepts no further scan job. */
@@ -236,6 +238,7 @@ static void serve_scan(struct node *node, const struct client_request *request)
 			.chunk = listing->chunk,
 			.flags = listing->flags,
 			.erases = ask->erases };
+	pending->lists_names = listing->flags == LISTING_OF_NAMES || ask->key.size == ALIAS_ROWS_PREFIX_SIZE;
 	if (listing->before.size > 0 && pending_scan(pending)->before == NULL) {
 		pending_release(node, pending);
 		request_busy(request, BUSY_MEMORY, "this node is out of memory");
@@ -253,7 +256,8 @@ static bool listing_is_valid(const struct message_request *ask)
 	if (ask->erases || ask->restore_version != 0 || ask->key.size > KEY_SIZE_MAX || ask->after.size > KEY_SIZE_MAX)
 		return false;
 	if ((flags & LISTING_EXPORT) != 0)
-		return (flags & ~LISTING_CHUNKS) == LISTING_EXPORT && ask->subject.id != 0 && ask->level == READ_STRONG;
+		return ((flags & ~LISTING_CHUNKS) == LISTING_EXPORT || flags == LISTING_OF_NAMES) &&
+		       ask->subject.id != 0 && ask->level == READ_STRONG;
 	if ((flags & LISTING_SUBJECTS) != 0)
 		return (flags & ~LISTING_INCLUSIVE) == LISTING_SUBJECTS && ask->subject.id == 0;
 	return (flags & LISTING_CHUNKS) == 0 && ((flags & LISTING_TXN) == 0 || ask->level == READ_STRONG);

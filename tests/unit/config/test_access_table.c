@@ -78,7 +78,7 @@ static void check_prefix(const struct access_caller *caller, const uint8_t right
 	struct packer packer;
 
 	pack_init(&packer, encoded, sizeof(encoded));
-	access_encode_readable(caller, bytes_text(words[prefix]), &packer);
+	access_encode_readable(caller, ACCESS_READ, bytes_text(words[prefix]), &packer);
 	unpack_init(&filter, pack_result(&packer));
 	for (unsigned i = prefix; i < WORDS && bytes_starts_with(bytes_text(words[i]), bytes_text(words[prefix]));
 		i++) {
