@@ -5,6 +5,7 @@
 #include "base/array.h"
 #include "base/large_key.h"
 #include "server/replica/feature.h"
+#include "wire/large.h"
 
 #define MARK_PREFIX "record-absence/" /* Alone, it is the key of the common mark. Erasure passes skip it. */
 enum { PREFIX_SIZE = sizeof(MARK_PREFIX) - 1, MARK_KEY_SIZE = PREFIX_SIZE + sizeof(uint64_t), SIZE_SHIFT = 32 };
@@ -178,6 +179,8 @@ void absences_note_deletion(struct driver *driver, struct change_record *change,
 {
 	const struct absences *all = replica_absences(driver);
 
+	if (large_is_erasure(key)) /* Each erasure of a key deletes this row, which has no data. */
+		return;
 	key = key_owner(key);
 	for (size_t first = 0; first < all->count && all->at[first].id >> SIZE_SHIFT <= key.size;) {
 		const uint32_t size = (uint32_t)(all->at[first].id >> SIZE_SHIFT);
