@@ -158,7 +158,7 @@ bool access_recheck_read(struct node *node, const struct hosted *hosted, struct 
 	if (pending->read.parts != NULL)
 		ask.operation = OPERATION_GET_MANY;
 	if (pending->lists_names)
-		ask.listing.flags = LISTING_OF_NAMES;
+		ask.listing.flags = LISTING_EXPORT | LISTING_KEYS_ONLY;
 	const struct request_verdict verdict = judge(node, pending->actor.principal, &ask);
 	if (verdict.missing == 0)
 		return true;

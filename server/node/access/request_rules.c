@@ -136,8 +136,8 @@ static struct request_verdict judge_range(const struct judged_request *request)
 		return needs(request, ACCESS_READ, request->ask->key, "the whole prefix");
 	if (operation_has_trait(request->ask->operation, REQUEST_OF_FEED)) /* A hidden row would be a gap. */
 		return needs(request, ACCESS_READ, request->ask->key, "the feed's whole prefix");
-	const bool only_names =
-		request->ask->operation == OPERATION_SCAN && request->ask->listing.flags == LISTING_OF_NAMES;
+	const bool only_names = request->ask->operation == OPERATION_SCAN &&
+				request->ask->listing.flags == (LISTING_EXPORT | LISTING_KEYS_ONLY);
 	const uint8_t rights = only_names ? ACCESS_READ | ACCESS_LIST : ACCESS_READ;
 
 	return verdict(

@@ -6,9 +6,6 @@
 #include "policy/map/map.h"
 #include "wire/message.h"
 
-/* The flags of an export without values, for which ACCESS_LIST is enough. */
-enum { LISTING_OF_NAMES = LISTING_EXPORT | LISTING_KEYS_ONLY };
-
 struct request_verdict {
 	uint8_t missing;   /* enum access_right; 0 if the request is allowed. */
 	const char *scope; /* What those rights are missing on, for a message: "this key". */

@@ -5,7 +5,6 @@
 
 #include "base/buffer.h"
 #include "server/node/access/gate.h"
-#include "server/node/access/request_rules.h"
 #include "server/node/access_log/access_log.h"
 #include "server/node/gateway/read.h"
 #include "server/node/node_job.h"
@@ -221,6 +220,11 @@ static const struct pending_type scan_type = {
 	.kind = PENDING_SCAN, .readable = gateway_resume_read, .released = scan_released
 };
 
+static bool is_export_of_names(uint8_t flags)
+{
+	return flags == (LISTING_EXPORT | LISTING_KEYS_ONLY);
+}
+
 static void serve_scan(struct node *node, const struct client_request *request)
 {
 	const struct message_request *ask = &request->message->ask;
@@ -238,7 +242,7 @@ static void serve_scan(struct node *node, const struct client_request *request)
 			.chunk = listing->chunk,
 			.flags = listing->flags,
 			.erases = ask->erases };
-	pending->lists_names = listing->flags == LISTING_OF_NAMES || ask->key.size == ALIAS_ROWS_PREFIX_SIZE;
+	pending->lists_names = is_export_of_names(listing->flags) || ask->key.size == ALIAS_ROWS_PREFIX_SIZE;
 	if (listing->before.size > 0 && pending_scan(pending)->before == NULL) {
 		pending_release(node, pending);
 		request_busy(request, BUSY_MEMORY, "this node is out of memory");
@@ -256,7 +260,7 @@ static bool listing_is_valid(const struct message_request *ask)
 	if (ask->erases || ask->restore_version != 0 || ask->key.size > KEY_SIZE_MAX || ask->after.size > KEY_SIZE_MAX)
 		return false;
 	if ((flags & LISTING_EXPORT) != 0)
-		return ((flags & ~LISTING_CHUNKS) == LISTING_EXPORT || flags == LISTING_OF_NAMES) &&
+		return ((flags & ~LISTING_CHUNKS) == LISTING_EXPORT || is_export_of_names(flags)) &&
 		       ask->subject.id != 0 && ask->level == READ_STRONG;
 	if ((flags & LISTING_SUBJECTS) != 0)
 		return (flags & ~LISTING_INCLUSIVE) == LISTING_SUBJECTS && ask->subject.id == 0;

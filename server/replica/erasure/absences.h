@@ -17,8 +17,7 @@ enum { ABSENCES_MAX = 65536 }; /* In one shard. A further name replaces the one 
 /* A version from which the shard has deleted no key of the name; 0 if it does not watch the name. */
 uint64_t driver_name_absent_since(const struct driver *driver, uint32_t prefix_size, struct hash128 name);
 
-/* For the replica's other features. */
+/* Applies a RECORDS_WATCH step. */
 enum status absences_watch(struct driver *driver, struct change_record *change, const struct record_watch *watch) MUST;
-void absences_note_deletion(struct driver *driver, struct change_record *change, struct bytes key);
 
 #endif

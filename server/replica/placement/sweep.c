@@ -8,7 +8,6 @@
 
 #include "base/array.h"
 #include "policy/map/subject.h"
-#include "server/replica/erasure/absences.h"
 #include "server/replica/expiry/expire.h"
 #include "server/replica/feature.h"
 #include "server/replica/feed/move.h"
@@ -389,7 +388,7 @@ static void delete_rows(struct driver *driver, struct change_record *change, con
 		engine_batch_delete(batch, ENGINE_SPACE_KEYS, key);
 		expire_forget(batch, key, state);
 		sweeps_note_deletion(driver, batch, key);
-		absences_note_deletion(driver, change, key);
+		HOOKS_RUN(on_row_swept, driver, change, key);
 		if (is_source)
 			feed_move_purged(driver, batch, command, key);
 	}
