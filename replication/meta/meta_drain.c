@@ -14,8 +14,6 @@
 #include "base/text.h"
 #include "policy/map/host.h"
 #include "policy/map/jurisdiction.h"
-#include "policy/map/restore_table.h"
-#include "policy/restore/unfilled.h"
 #include "replication/meta/meta_abandon.h"
 
 enum { META_VOTERS_MAX = 5 };
@@ -651,20 +649,9 @@ static void keep_former(struct cluster_map *map, const struct map_node *node, ui
 		.never_lost = !node->lost && map_feature(map, FEATURE_LOCAL_RESTORE) };
 }
 
-/* Once no node and no policy is lost, every home serves, and the cluster check repairs a directory from them. */
-void meta_note_repair(struct cluster_map *map)
-{
-	for (uint32_t i = 0; i < map->node_count; i++)
-		if (map->nodes[i].lost)
-			return;
-	if (!map_has_lost_policy(map))
-		map->restores->recovered_directory_count = 0;
-}
-
 bool meta_forget_gone(struct cluster_map *map, const struct change *report)
 {
 	uint32_t kept = 0, count = map->node_count;
-	bool forgets_lost = false;
 	for (uint32_t i = 0; i < count; i++) {
 		const struct map_node *node = &map->nodes[i];
 		bool member = false;
@@ -673,7 +660,6 @@ bool meta_forget_gone(struct cluster_map *map, const struct change *report)
 		if (node->state == NODE_GONE && !member) {
 			if (!report->dry_run)
 				keep_former(map, node, report->now_us);
-			forgets_lost |= node->lost;
 			continue;
 		}
 		if (kept != i && !report->dry_run)
@@ -683,8 +669,6 @@ bool meta_forget_gone(struct cluster_map *map, const struct change *report)
 	if (!report->dry_run) {
 		memset(&map->nodes[kept], 0, (count - kept) * sizeof(*map->nodes));
 		map->node_count = kept;
-		if (forgets_lost)
-			meta_note_repair(map);
 	}
 	return kept < count;
 }

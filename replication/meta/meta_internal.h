@@ -99,8 +99,6 @@ void meta_range_drop_child(struct cluster_map *map, const struct map_operation *
 /* Takes decommissioned nodes that are no members of meta any more, as reported, out of the map. True: there were some.
  */
 bool meta_forget_gone(struct cluster_map *map, const struct change *report);
-/* A lost node has left the map, or a lost policy was restored or given up. */
-void meta_note_repair(struct cluster_map *map);
 /* Both are called with the lost nodes marked. `first` is one of the newly lost, or 0 if there is none. */
 bool meta_may_fence(const struct cluster_map *map, struct meta_result *result);
 void meta_replace_lost(struct cluster_map *map, uint64_t first, uint64_t now_us);

@@ -202,6 +202,7 @@ def lose_quorum(world: World) -> None:
         cluster.wipe(node)
     cluster.start(survivor)
     world.model.lose_quorum(regions_in(["eu"]))
+    site.directory_may_be_recovered = True
     for consumer in site.consumers.values():
         consumer.may_be_lost = consumer.home != "home-us"
     confirm = ("--confirm", CLUSTER, "--fence", ",".join(node.label for node in lost))

@@ -132,10 +132,10 @@ def restore_beside_bank(world: World, loss: Loss, timeout: float | None) -> Resu
 
 
 def check_sign_ups(world: World, loss: Loss) -> None:
-    """A directory that has kept its quorum knows every subject and alias, so a spared home takes new ones."""
+    """A directory that was never recovered knows every subject and alias, so a spared home takes new ones."""
     rules, native = world.model.rules, world.site.application.native
     homes = sorted(loss.spared & set(rules.homes))
-    if not homes or world.features.directory not in loss.spared:
+    if not homes or world.site.directory_may_be_recovered:
         return
     regions, subject = rules.store_in[homes[0]], f"cust/newcomer-{len(world.model.history)}"
 
@@ -220,6 +220,7 @@ def lose_jurisdiction(world: World, where: str = "us", how: str = "destroyed", l
             (cluster.cut_off if how == "cut_off" else cluster.wipe)(node)
         site.application.reconnect()
         site.lost_policies = loss.stopped
+        site.directory_may_be_recovered |= world.features.directory not in loss.spared
         forget_last_writes(world, loss.stopped)
         check_state(world)
         cluster.nodes, cluster.lost_nodes = [node for node in cluster.nodes if node not in loss.victims], loss.victims

@@ -78,6 +78,7 @@ class Site:
     network_fault: str | None = None
     # Those that have lost a quorum with their jurisdiction, until it is restored. Meta counts as a policy.
     lost_policies: set[str] = field(default_factory=set)
+    directory_may_be_recovered: bool = False
     doubts_before_outage: dict[str, Values] = field(default_factory=dict)
 
 

@@ -582,17 +582,39 @@ static bool prepare_order(struct recovery *recovery, struct recovery_target *tar
 	return true;
 }
 
-/* AL11: a rebuilt home refuses maps from before its recovery, so its node needs the map that records it. */
+static bool is_directory_policy(const struct cluster_map *map, uint64_t policy)
+{
+	for (const struct map_binding *at = map->bindings; at < map->bindings + map->binding_count; at++)
+		if (at->subject != SUBJECT_NONE && at->directory == policy)
+			return true;
+	return false;
+}
+
+/* AL11: a rebuilt home refuses maps from before its recovery, so its node needs the map that records it. So does each
+ * replica of a directory, which with an older map would let a subject of a lost home be created again. */
+static bool knows_of_recovery(const struct recovery *recovery, const struct recovery_target *target, uint64_t epoch)
+{
+	const struct survey *survey = &recovery->survey;
+	const struct map_shard *shard = map_shard_find(recovery->map, target->group);
+	const struct surveyed_node *chosen = survey_node_of(survey, target->node);
+	const bool is_directory = shard != NULL && map_feature(recovery->map, FEATURE_UNFILLED) &&
+				  is_directory_policy(recovery->map, shard->policy);
+
+	for (unsigned i = 0; is_directory && i < survey->count; i++)
+		if (survey_replica_of(survey->nodes[i], target->group) != NULL &&
+			survey->nodes[i]->facts.map_epoch < epoch &&
+			!map_node_fenced(recovery->map, survey->nodes[i]->id))
+			return false;
+	return !confirms_alias_hints(recovery->map, target->group) ||
+	       (chosen != NULL && chosen->facts.map_epoch >= epoch);
+}
+
 static bool await_recorded(struct recovery *recovery, const struct recovery_target *target, uint64_t epoch)
 {
-	if (!confirms_alias_hints(recovery->map, target->group))
-		return true;
-	do {
-		const struct surveyed_node *node = survey_node_of(&recovery->survey, target->node);
-		if (node != NULL && node->facts.map_epoch >= epoch)
-			return true;
-	} while (wait_for(recovery, "a survivor to receive the cluster map") && survey_again(recovery));
-	return false;
+	while (!knows_of_recovery(recovery, target, epoch))
+		if (!wait_for(recovery, "a survivor to receive the cluster map") || !survey_again(recovery))
+			return false;
+	return true;
 }
 
 /* A leader that has not resigned fails the recovery, but only after the other groups are rebuilt. */

@@ -149,14 +149,11 @@ void meta_restore_release_policy(struct cluster_map *map, const char *name, bool
 
 	assert(found != NULL && (found->unrestored || found->emptied || is_restored));
 	struct inherited_policy *policy = &map->inventory->policies[found - map->inventory->policies];
-	const bool was_lost = policy_is_lost(map, name);
 
 	if (policy->unrestored && (is_restored || policy->unfilled))
 		make_schedules_due(map, name);
 	policy->unrestored = policy->begun = policy->unfilled = false;
 	policy->given_up = !is_restored && map_feature(map, FEATURE_UNFILLED);
-	if (was_lost)
-		meta_note_repair(map);
 	if (!policy->given_up)
 		return;
 	if (!policy->emptied)

@@ -114,7 +114,10 @@ static void test_a_directory_may_be_recovered_before_its_home_is_marked(void **s
 	for (uint32_t i = 0; i < map->node_count; i++)
 		map->nodes[i].lost = false;
 	restore("us", map);
-	assert_int_equal(map->restores->recovered_directory_count, 0); /* The next loss finds it intact. */
+	/* No check may have repaired the directory by the next loss. */
+	assert_int_equal(fence_nodes_of("us").status, STATUS_OK);
+	assert_int_equal(mark_lost("us").status, STATUS_OK);
+	assert_string_equal(hiding_home("cust/1"), "us");
 }
 
 static void test_an_emptied_policy_needs_a_later_restore_of_an_earlier_backup(void **state)
