@@ -462,6 +462,7 @@ void chain_take(struct chain *chain, const struct trusted *trusted, const struct
 	chain->at = *behind;
 	if (record == NULL)
 		return;
+	chain->last_us = record->time_us;
 	if (record->kind == LEDGER_CERTIFICATE)
 		take_certificate(chain, record, trusted);
 	grow_audit(chain);
@@ -524,10 +525,10 @@ static bool judge_file(struct chain *chain, uint32_t at, struct judging *judging
 		chain_find(chain, chain->at.sequence + 1, "damaged", what);
 		return false;
 	}
-	if (scan.torn) {
-		snprintf(what, sizeof(what),
-			"%s, from byte %zu: incomplete record, caused by a crash or by modification", file->name,
-			scan.end);
+	/* A node drops a torn write when it starts, so only a copy of its files can have one. */
+	chain->is_torn = scan.torn && chain->read_us == 0;
+	if (scan.torn && !chain->is_torn) {
+		snprintf(what, sizeof(what), "%s, from byte %zu: incomplete record", file->name, scan.end);
 		chain_find(chain, chain->at.sequence + 1, "torn", what);
 	}
 	return true;

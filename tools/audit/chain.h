@@ -67,6 +67,8 @@ struct chain {
 	struct audit *audit;
 	json_t *findings; /* array */
 	bool broken;	  /* A finding questions that the records are authentic, rather than what they say. */
+	bool is_torn; /* A copy ends in an incomplete write. If that was signed, chain_judge_head() has a finding. */
+	uint64_t last_us; /* Time of the last whole record. */
 	enum chain_origin origin;
 	uint64_t fallback_at;	/* Sequence of the last certificate that only the default cas.pem vouches for; or 0. */
 	uint64_t unknown_ca_at; /* Sequence of the last record that changes to an unknown CA; 0 if none does. */

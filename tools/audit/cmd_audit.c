@@ -394,6 +394,11 @@ void auditing_judge(const struct auditing *auditing, struct audited *audited)
 		chain_judge_in_cluster(&audited->chain, &auditing->trusted, auditing->map, audited->gone_us != 0);
 	else
 		chain_judge(&audited->chain, &auditing->trusted);
+	if (audited->chain.is_torn) {
+		audited->has_gap = true;
+		audited->gap_from_us = audited->chain.last_us;
+		snprintf(audited->why, sizeof(audited->why), "the copy ends in an incomplete write");
+	}
 	if (audited->chain.unknown_ca_at == 0)
 		return;
 	audited->has_gap = true;
@@ -501,7 +506,7 @@ int auditing_report_gaps(const struct invocation *invocation, const struct audit
 int auditing_verdict(const struct invocation *invocation, const struct auditing *auditing, enum audit_holes holes)
 {
 	size_t findings = 0, unread = 0;
-	const struct audited *unverified = NULL;
+	const struct audited *unverified = NULL, *torn = NULL;
 	char places[1024];
 	struct text names;
 
@@ -509,10 +514,13 @@ int auditing_verdict(const struct invocation *invocation, const struct auditing 
 	for (const struct auditing *each = auditing; each != NULL; each = each->next) {
 		for (uint32_t i = 0; i < each->count; i++) {
 			findings += json_array_size(each->at[i].chain.findings);
-			if (each->at[i].chain.unknown_ca_at != 0 &&
-				(each->at[i].gone_us == 0 || each->at[i].gone_us > auditing->since_us))
+			const bool counts = each->at[i].gone_us == 0 || each->at[i].gone_us > auditing->since_us;
+
+			if (counts && each->at[i].chain.unknown_ca_at != 0)
 				unverified = &each->at[i];
-			if (!each->at[i].has_gap || each->at[i].gone_us != 0)
+			if (counts && each->at[i].chain.is_torn)
+				torn = &each->at[i];
+			if (!each->at[i].has_gap || each->at[i].gone_us != 0 || each->at[i].chain.is_torn)
 				continue;
 			text_add(&names, unread++ == 0 ? "" : ", ");
 			text_add(&names, each->at[i].chain.place.text);
@@ -534,6 +542,11 @@ int auditing_verdict(const struct invocation *invocation, const struct auditing 
 			"copy the ledger files from those nodes, then run `domctl audit verify DATA/ledger/*.led "
 			"--heads FILE`",
 			"%zu of %u nodes: %s", unread, auditing->count, places);
+	if (torn != NULL)
+		return fail(invocation, "DOM-L002", "a copy of a ledger ends in an incomplete write",
+			torn->head != NULL ? "a crash can cause that; if the node can start, audit it again afterwards"
+					   : "pass --heads, to check that no signed record is missing",
+			"%s, after record %llu", torn->chain.place.text, (unsigned long long)torn->chain.at.sequence);
 	return auditing_report_gaps(invocation, auditing, holes);
 }
 

@@ -286,7 +286,7 @@ const struct error_code error_codes[] = {
 		"node confirmed the CRL, publish it again." },
 	{ "DOM-L001", EXIT_CHECK, "the audit has findings",
 		"Keep the ledger files, and stop the node until you know the cause. damaged, chain, torn: the\n"
-		"ledger was altered or a file is missing; a crash can cause torn until the node restarts.\n"
+		"ledger was altered or a file is missing.\n"
 		"head, dropped: the ledger does not reach the head stored in the meta group, so it was\n"
 		"rewritten or truncated. signature, certificate: the head is not signed by a trusted,\n"
 		"recorded certificate of the node. authority: a certificate's CA was not pinned at the time.\n"

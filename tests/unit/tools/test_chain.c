@@ -194,8 +194,8 @@ static struct kept_head head_of(const struct written *written)
 	return kept;
 }
 
-/* The names of the findings, with a space behind each, and then "unverified" if a CA is unknown. Without a map, the
- * check is offline. */
+/* The names of the findings, with a space behind each, then "incomplete" for a torn end, and "unverified" if a CA is
+ * unknown. Without a map, the check is offline. */
 static const char *judged_in(
 	const struct cluster_map *map, bool node_is_gone, const struct written *written, const struct kept_head *kept)
 {
@@ -219,6 +219,7 @@ static const char *judged_in(
 		text_add(&text, field_text(json_array_get(chain.findings, i), "finding"));
 		text_add(&text, " ");
 	}
+	text_add(&text, chain.is_torn ? "incomplete" : "");
 	text_add(&text, chain.unknown_ca_at != 0 ? "unverified" : "");
 	chain_free(&chain);
 	return names;
@@ -242,6 +243,18 @@ static void in_order(void **state)
 	assert_string_equal(judged(&whole, &older), "");
 }
 
+static void a_torn_end_is_a_finding_only_if_it_was_signed(void **state)
+{
+	(void)state;
+	write_ledger(&whole, 50, 2);
+	const struct kept_head before = head_of(&whole);
+	write_ledger(&whole, 50, 3);
+	const struct kept_head after = head_of(&whole);
+	memset(whole.bytes + whole.size - LEDGER_BLOCK + 120, 0, 2 * LEDGER_BLOCK - 120);
+	assert_string_equal(judged(&whole, &before), "incomplete");
+	assert_string_equal(judged(&whole, &after), "dropped incomplete");
+}
+
 static void every_byte(void **state)
 {
 	(void)state;
@@ -250,7 +263,8 @@ static void every_byte(void **state)
 	reused_audit = malloc(audit_size());
 	for (size_t at = 0; at < whole.size + LEDGER_BLOCK; at += at % LEDGER_BLOCK < 400 ? 3 : 61) {
 		whole.bytes[at] ^= (uint8_t)(1 << at % 8);
-		if (judged(&whole, &kept)[0] == 0)
+		const char *names = judged(&whole, &kept);
+		if (at < whole.size ? strchr(names, ' ') == NULL : strcmp(names, "incomplete") != 0)
 			fail_msg("byte %zu", at);
 		whole.bytes[at] ^= (uint8_t)(1 << at % 8);
 	}
@@ -593,9 +607,9 @@ static void any_number_of_policies_is_audited(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = { cmocka_unit_test(in_order), cmocka_unit_test(every_byte),
-		cmocka_unit_test(another_past), cmocka_unit_test(signed_by_another),
-		cmocka_unit_test(not_its_certificate), cmocka_unit_test(of_their_time),
-		cmocka_unit_test(a_removed_regions_ledger_is_unverified),
+		cmocka_unit_test(a_torn_end_is_a_finding_only_if_it_was_signed), cmocka_unit_test(another_past),
+		cmocka_unit_test(signed_by_another), cmocka_unit_test(not_its_certificate),
+		cmocka_unit_test(of_their_time), cmocka_unit_test(a_removed_regions_ledger_is_unverified),
 		cmocka_unit_test(a_forgery_after_a_regions_removal_is_a_finding),
 		cmocka_unit_test(the_default_cas_count_only_up_to_metas_head),
 		cmocka_unit_test(a_predecessors_epochs_are_no_finding),
