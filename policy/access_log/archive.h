@@ -12,9 +12,10 @@
 
 enum { LOG_INDEX_MAX = 1024 }; /* Logs in an index; more than a map has policies. */
 
-/* Level 5, as `through_us`: the node has left the cluster, and has archived each record or handed it to another node.
- */
+/* Level 5, as `through_us`: the node has left the cluster, and has archived each record. */
 #define LOG_COMPLETE_US UINT64_MAX
+/* Or it has handed them to other nodes. Added to this is the time by which they had its stored log, if it had one. */
+#define LOG_HANDED_OVER_US (UINT64_C(1) << 63)
 
 struct archived_log {
 	struct log_anchor end; /* The last archived block. */

@@ -286,6 +286,9 @@ static void note_trimmed(const struct log_search *search)
 					verifier->absent_until_us });
 	const bool handed_over =
 		last->handed_over && (policy == NULL || !may_store(search->query->map, policy, search->source));
+	if (handed_over && !ARRAY_APPEND(search->query->handovers, search->query->handover_count,
+				   (struct log_start){ search->policy, last->time_us }))
+		abort();
 	if (verifier->absent_sequence != 0 && verifier->absent_sequence < last->base && !handed_over)
 		add_recorded_gap(search, GAP_TRIMMED, 0, verifier->absent_until_us);
 }
@@ -500,7 +503,7 @@ static const struct archived_node *best_copy(
 		const struct archived_log *log =
 			copy->node == node && copy->index != NULL ? log_index_find(copy->index, policy) : NULL;
 
-		if (log == NULL || (needs_blocks && log->end.at.sequence == 0 && log->through_us == LOG_COMPLETE_US))
+		if (log == NULL || (needs_blocks && log->end.at.sequence == 0 && log->through_us >= LOG_HANDED_OVER_US))
 			continue;
 		if (best == NULL || log->through_us > log_index_find(best->index, policy)->through_us)
 			best = copy;
@@ -548,12 +551,44 @@ static void search_copy(struct access_query *query, struct log_source *source)
 			readable = verify_index(&node, index);
 		verified = true;
 		if (!readable || (is_read && !search_log(query, source, &log->end)))
-			add_gap(&search,
-				(struct gap){ "unreachable", source->why, 0,
-					log->through_us == LOG_COMPLETE_US ? index->ledger.time_us : log->through_us });
+			add_gap(&search, (struct gap){ "unreachable", source->why, 0,
+						 log->through_us >= LOG_HANDED_OVER_US ? index->ledger.time_us
+										       : log->through_us });
 	}
 	if (!node.signature_valid)
 		mark_unsigned(query, first);
+}
+
+/* Whether a handover that ended at `ended_us` may have brought the node records after its upload at `uploaded_us`. A
+ * handover begins no earlier than the rules under which it ends. */
+static bool may_have_received(const struct log_search *search, uint64_t uploaded_us, uint64_t ended_us)
+{
+	const struct policy *policy = map_policy_find(search->query->map, search->policy);
+	const uint64_t gone_us = search->source->gone_us;
+
+	return ended_us >= uploaded_us &&
+	       (gone_us == 0 || policy == NULL || policy->changed_us <= gone_us || policy->changed_us > ended_us);
+}
+
+/* The node's archive then lacks records of another node, which can be of any age. */
+static bool may_lack_handed_over_records(const struct log_search *search, uint64_t uploaded_us)
+{
+	const struct access_query *query = search->query;
+	const struct archive *archive = search->source->archive;
+
+	for (size_t i = 0; i < query->handover_count; i++)
+		if (query->handovers[i].policy == search->policy &&
+			may_have_received(search, uploaded_us, query->handovers[i].time_us))
+			return true;
+	for (const struct archived_node *copy = archive->nodes; copy < archive->nodes + archive->count; copy++) {
+		const struct archived_log *log =
+			copy->index != NULL ? log_index_find(copy->index, search->policy) : NULL;
+
+		if (log != NULL && log->through_us > LOG_HANDED_OVER_US && log->through_us != LOG_COMPLETE_US &&
+			may_have_received(search, uploaded_us, log->through_us - LOG_HANDED_OVER_US))
+			return true;
+	}
+	return false;
 }
 
 /* Adds the gap between the end of the node's archived log, if it has one, and the end of its recording. */
@@ -572,10 +607,12 @@ static void note_rest(
 		reason = "restored";
 	if (from_us == 0 && source->gone_us != 0 && source->archive->why[0] != '\0')
 		why = source->archive->why;
+	const uint64_t missing_us = may_lack_handed_over_records(&search, from_us) ? 0 : from_us;
+
 	if (end_us == UINT64_MAX)
-		add_gap(&search, (struct gap){ reason, why, from_us, 0 });
+		add_gap(&search, (struct gap){ reason, why, missing_us, 0 });
 	else if (from_us < end_us && !is_expired(query, rules->id, rules->access_log_keep_s, end_us))
-		add_gap(&search, (struct gap){ reason, why, from_us, end_us });
+		add_gap(&search, (struct gap){ reason, why, missing_us, end_us });
 }
 
 /* The last version with a log of a policy that is deleted or has none now. */
@@ -687,4 +724,7 @@ void access_query_note_unlogged(struct access_query *query)
 	free(query->starts);
 	query->starts = NULL;
 	query->start_count = 0;
+	free(query->handovers);
+	query->handovers = NULL;
+	query->handover_count = 0;
 }

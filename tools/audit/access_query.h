@@ -61,6 +61,8 @@ struct access_query {
 		uint64_t policy, time_us;
 	} * starts; /* Of the logs that were read in this cluster. access_query_note_unlogged() frees them. */
 	size_t start_count;
+	struct log_start *handovers; /* When nodes that were read had handed over their logs. Freed with `starts`. */
+	size_t handover_count;
 	json_t *logs, *gaps, *findings; /* Arrays. */
 };
 

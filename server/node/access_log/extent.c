@@ -46,6 +46,14 @@ bool access_log_is_handed_over(const struct node *node, uint32_t position)
 	       !log->forwarding.abandoned && !access_log_is_handing_over(node, position);
 }
 
+uint64_t access_log_handed_over_us(const struct node *node, uint32_t position)
+{
+	assert(access_log_is_handed_over(node, position));
+	const struct policy_log *log = access_logs_state(node)->logs[position];
+
+	return log->stored.handed_over ? log->stored.time_us : 0;
+}
+
 bool access_log_checked(const struct node *node, uint64_t *altered_us)
 {
 	*altered_us = 0;

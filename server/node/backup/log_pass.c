@@ -312,7 +312,7 @@ static void end_handed_over_logs(struct log_pass *pass)
 		if (policy != NULL)
 			memcpy(log->policy, policy->name, sizeof(log->policy));
 		log->keep_s = extent.keep_s;
-		log->through_us = LOG_COMPLETE_US;
+		log->through_us = LOG_HANDED_OVER_US + access_log_handed_over_us(node, i);
 	}
 }
 
@@ -406,7 +406,7 @@ static bool lacks_end_of_logs(const struct log_pass *pass, const struct backup_t
 
 		if (!is_taken && !access_log_is_handed_over(node, i))
 			continue;
-		if (pass->behind || log == NULL || log->through_us != LOG_COMPLETE_US)
+		if (pass->behind || log == NULL || log->through_us < LOG_HANDED_OVER_US)
 			return true;
 		if (is_taken && (log->end.at.sequence != extent.last || has_unwritten_records(node, &extent)))
 			return true;

@@ -151,10 +151,33 @@ static void test_the_time_after_the_last_upload_is_a_gap(void **state)
 static void test_a_log_that_was_handed_over_has_no_gap(void **state)
 {
 	(void)state;
-	f.index.logs[0].through_us = LOG_COMPLETE_US;
+	f.index.logs[0].through_us = LOG_HANDED_OVER_US + AT(450);
 	f.target_answers = false; /* It has no block, and may not even hold the policy. */
 	search();
 	assert_int_equal(json_array_size(f.query.gaps), 0);
+}
+
+static void test_a_handover_after_the_last_upload_extends_the_gap(void **state)
+{
+	static struct log_index index;
+	struct archived_log *log = log_index_entry(&index, POLICY);
+	struct archived_node copies[] = { f.copy, { .target = f.copy.target, .node = NODE + 1, .index = &index } };
+
+	(void)state;
+	f.archive = (struct archive){ .nodes = copies, .count = 2 };
+	log->through_us = LOG_HANDED_OVER_US + AT(450);
+	search();
+	assert_gap(1, "decommissioned", 0, AT(500));
+	log->through_us = LOG_HANDED_OVER_US + AT(399);
+	search();
+	assert_gap(1, "decommissioned", AT(400), AT(500));
+	log->through_us = LOG_COMPLETE_US;
+	search();
+	assert_gap(1, "decommissioned", AT(400), AT(500));
+	f.query.handovers = &(struct log_start){ POLICY, AT(450) }; /* By a node that is still a member. */
+	f.query.handover_count = 1;
+	search();
+	assert_gap(1, "decommissioned", 0, AT(500));
 }
 
 static void test_a_removed_region_has_gaps_only_in_policies_that_it_may_have_stored(void **state)
@@ -237,6 +260,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		TEST(test_the_time_after_the_last_upload_is_a_gap),
 		TEST(test_a_log_that_was_handed_over_has_no_gap),
+		TEST(test_a_handover_after_the_last_upload_extends_the_gap),
 		TEST(test_a_removed_region_has_gaps_only_in_policies_that_it_may_have_stored),
 		TEST(test_an_unreachable_node_has_a_gap_until_now),
 		TEST(test_a_node_without_archive_or_head_is_one_gap),
