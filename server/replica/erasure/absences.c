@@ -102,7 +102,7 @@ static enum status load_mark(struct absences *all, struct bytes key, struct byte
 
 	if (!unpack_end(&fields) || (key.size != PREFIX_SIZE && key.size != MARK_KEY_SIZE))
 		return STATUS_CORRUPT;
-	if (key.size == PREFIX_SIZE) {
+	if (secret.data != NULL && secret.size == HASH_SECRET_SIZE) {
 		all->imported = absence.version;
 		memcpy(all->hash_secret, secret.data, HASH_SECRET_SIZE);
 		return STATUS_OK;
