@@ -564,7 +564,7 @@ static void play_erasures(struct world *world)
 
 /* --- retention ---------------------------------------------------------------------------------------------- */
 
-/* Sets `retain` on both homes, binds the invoices to the first, and waits until the leaders have logged it. */
+/* Sets `retain` on both homes, binds the invoices to the first, and waits until both are active. */
 static void set_retention(uint32_t first_s, uint32_t second_s)
 {
 	static struct policy policies[2];
@@ -583,11 +583,14 @@ static void set_retention(uint32_t first_s, uint32_t second_s)
 		world_fail(run.world, "the retention is refused: %s", found_detail());
 	for (unsigned i = 0, ms = 0; i < 2 && !failed(); ms += 100) {
 		const struct rig_leader leader = rig_await_leader(&run.rig, &subject, i);
+		const struct cluster_map *map = world_newest_map(run.world);
+		const struct map_binding *bound = map_binding_of(map, key_of(INVOICES, KEY_KEPT));
 
-		if (!failed() && driver_retention(leader.hosted->driver)->retain_s == policies[i].retain_s)
+		if (!failed() && bound != NULL && bound->policy == run.rig.policies[0] &&
+			driver_retention(leader.hosted->driver)->retain_s == policies[i].retain_s)
 			i++;
 		else if (ms > PATIENCE_MS)
-			world_fail(run.world, "an idle shard does not log its retention");
+			world_fail(run.world, "the retention or the binding of invoices does not become active");
 		story_wait_ms(run.world, 100);
 	}
 }

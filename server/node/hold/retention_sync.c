@@ -4,7 +4,6 @@
 #include "base/time_units.h"
 #include "server/node/core.h"
 #include "server/node/health/probes.h"
-#include "server/replica/core.h"
 #include "server/replica/hold/retention.h"
 #include "wire/command_retain.h"
 
@@ -123,8 +122,7 @@ static void log_if_due(struct node *node, struct hosted *hosted)
 	if (!is_logged(node, hosted))
 		sync->term = 0;
 	sync->next_ns = node_now_ns(node) + INTERVAL_MIN_S * SECOND_NS;
-	if ((sync->term == 0 || probes_clock_is_confirmed(node)) &&
-		driver_room_for_proposal(hosted->driver) == STATUS_OK && propose(node, hosted))
+	if ((sync->term == 0 || probes_clock_is_confirmed(node)) && propose(node, hosted))
 		node_touch(node, hosted);
 }
 
