@@ -160,7 +160,7 @@ void index_plan_creation(struct coordinator *coordinator)
 	const struct cluster_map *map = router_map(coordinator->client->router);
 	struct piece *creator = only_new_piece(coordinator);
 
-	if (creator == NULL || coordinator->creates_apart || !map_feature(map, FEATURE_TXN_RANGES /*CREATION*/) ||
+	if (creator == NULL || coordinator->creates_apart || !map_feature(map, FEATURE_TXN_CREATION) ||
 		coordinator->piece_count == coordinator->spec.part_count || coordinator->piece_count == TXN_PIECES_MAX)
 		return;
 	const struct map_shard *shard =

@@ -23,9 +23,8 @@ static bool creates_one_entry(const struct cluster_map *map, const struct messag
 {
 	struct txn_part part;
 
-	return map_feature(map, FEATURE_TXN_RANGES /*CREATION*/) && txn_part_at(ask->value, 0, &part) &&
-	       part.kind == TXN_EXPECT && txn_part_at(ask->value, 1, &part) && part.kind == TXN_PUT &&
-	       !txn_part_at(ask->value, 2, &part);
+	return map_feature(map, FEATURE_TXN_CREATION) && txn_part_at(ask->value, 0, &part) && part.kind == TXN_EXPECT &&
+	       txn_part_at(ask->value, 1, &part) && part.kind == TXN_PUT && !txn_part_at(ask->value, 2, &part);
 }
 
 static enum status check_prepare(
@@ -56,7 +55,7 @@ static enum status check_prepare(
 			return refuse(why, early,
 				"a transaction across shards can write only one new directory entry, from feature "
 				"level 5 on");
-	if (step->creates_subject && !map_feature(map, FEATURE_TXN_RANGES /*CREATION*/))
+	if (step->creates_subject && !map_feature(map, FEATURE_TXN_CREATION))
 		return refuse(why, early, "a transaction creates a subject only from feature level 5 on");
 	return STATUS_OK;
 }
