@@ -12,6 +12,7 @@
 #include "base/large_key.h"
 #include "base/time_units.h"
 #include "client/embed.h"
+#include "client/erasure/purge.h"
 #include "client/erasure/purge_machine.h"
 #include "client/subject/subject.h"
 #include "policy/subject/alias.h"
@@ -861,6 +862,7 @@ static void an_erasure_is_recorded_once_in_each_home(void **state)
 	const uint64_t near_count = near->count, far_count = far->count;
 
 	(void)state;
+	server->node->map->restores->has_holds = false; /* Earlier tests have placed some; see LH8. */
 	begin_poll(ERASE_SUBJECT, "cust/nobody", "cust/");
 	send_poll();
 	assert_non_null(strstr(asked.reason, "lacks the record"));
@@ -1139,6 +1141,45 @@ static void a_home_does_not_record_the_erasure_of_a_held_subject(void **state)
 	expect_confirmation(ERASE_SUBJECT, "cust/unknown", "cust/");
 }
 
+/* The policies that the records of `policy` after that position count for, with "*" for all. */
+static const char *recorded_since(const char *policy, uint64_t position)
+{
+	static char policies[128];
+	struct new_exclusions found = { .after = position };
+
+	text_init(&found.policies, policies, sizeof(policies));
+	assert_int_equal(rows_load(driver_engine(replica_of(policy)->driver), ENGINE_SPACE_MARKS,
+				 bytes_text(RECORD_KEY_PREFIX), list_record, &found),
+		STATUS_OK);
+	return policies;
+}
+
+/* LH8. An administrator may erase everywhere, and asks for a receipt without an erasure. */
+static void another_home_records_an_erasure_only_for_itself(void **state)
+{
+	dom_client *admin = administrator();
+
+	(void)state;
+	hold("cust/kept", "cust/kept/k");
+	const uint64_t near = driver_records(replica_of("near")->driver)->last;
+	const uint64_t far = driver_records(replica_of("far")->driver)->last;
+	const uint64_t homes[] = { id_of("near"), id_of("far") };
+	const struct purge_options options = { .policies = homes,
+		.policy_count = 2,
+		.kind = ERASE_SUBJECT,
+		.name = bytes_text("cust/kept"),
+		.shard_key = bytes_text("cust/kept"),
+		.timeout_ms = 10000 };
+	dom_call *call = wait_for_erasure(client_purge(admin, &options));
+
+	assert_int_not_equal(dom_call_status(call), DOM_OK);
+	dom_call_free(call);
+	dom_close(admin);
+	UNTIL(driver_records(replica_of("far")->driver)->last != far);
+	assert_string_equal(recorded_since("near", near), "");
+	assert_string_equal(recorded_since("far", far), "far far"); /* The second can be looked up. */
+}
+
 static void expect_refusal_for_holds(dom_call *call, enum dom_status status)
 {
 	assert_int_equal(dom_call_status(wait_for_erasure(call)), status);
@@ -1202,6 +1243,7 @@ int main(void)
 		cmocka_unit_test_setup(a_prepared_write_counts, with_cluster),
 		cmocka_unit_test_setup(a_record_with_a_stale_condition_is_not_added, with_cluster),
 		cmocka_unit_test_setup(a_home_does_not_record_the_erasure_of_a_held_subject, with_cluster),
+		cmocka_unit_test_setup(another_home_records_an_erasure_only_for_itself, with_cluster),
 		cmocka_unit_test_setup(an_unfilled_home_that_may_have_holds_refuses_erasures, with_cluster),
 		AT_LEVEL_3(only_a_checked_name_is_excluded_from_every_policy),
 		AT_LEVEL_3(only_its_home_vouches_for_a_subject),

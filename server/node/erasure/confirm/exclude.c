@@ -5,7 +5,9 @@
 #include <stdio.h>
 
 #include "policy/erasure/lost_changes.h"
+#include "policy/map/inventory.h"
 #include "policy/map/reach.h"
+#include "policy/map/restore_table.h"
 #include "policy/map/subject.h"
 #include "policy/map/subject_binding.h"
 #include "server/node/backup/records.h"
@@ -35,6 +37,9 @@ static const char old_client[] = "it has backups of another cluster, and this cl
 static const char strayed[] =
 	"its backups from before meta was recovered may have the name in another policy; prune them, or for a "
 	"subject run `domctl subject erase --wait` with an admin certificate in --certs too";
+static const char strayed_past_homes[] =
+	"its backups from before meta was recovered may have the name in a policy that is no home of it; prune them";
+static const char deleted_policy[] = "its backups of a deleted policy may have the name; prune them";
 static const char unsearched[] =
 	"it has not been searched since meta was recovered; decommission the fenced nodes, run `domctl backup prune "
 	"ID` for any backup that `domctl backup list` shows as damaged, and repeat the erasure";
@@ -118,25 +123,75 @@ static bool keeps_records(const struct node *node)
 	return map_feature(node_map_in_force(node), FEATURE_ERASURE_RECORDS);
 }
 
-/* The erasure's own exclusions: one for all policies, or one for each that the client may write. Returns how many. */
-static unsigned own_exclusions(const struct node *node, const struct erase_poll *poll, uint64_t version,
+/* LH8: whether a hold or retention may keep data in the policy. Only its own shards can tell. */
+static bool may_keep_data(const struct cluster_map *map, uint64_t id)
+{
+	const struct policy *policy = map_policy_find(map, id);
+
+	if (policy == NULL || !map_feature(map, FEATURE_HOLDS))
+		return false;
+	if (policy->retain_s != 0)
+		return true;
+	for (uint32_t i = 0; map->restores->has_holds && i < map->binding_count; i++)
+		if (map->bindings[i].subject != SUBJECT_NONE && subject_may_live_in(&map->bindings[i], id))
+			return true;
+	return false;
+}
+
+/* How many policies other than `own` may have the name, and keep it. */
+static unsigned other_keepers(const struct node *node, const struct erase_poll *poll, uint64_t own)
+{
+	const struct cluster_map *map = node_map_in_force(node);
+	const struct map_binding *binding = map_binding_of(map, poll->query.known);
+	unsigned count = 0, keepers = 0;
+	const uint64_t *policies = binding != NULL ? binding_homes(binding, &count) : NULL;
+
+	for (unsigned i = 0; i < count; i++)
+		keepers += policies[i] != own && erase_request_policy(&poll->request, policies[i]) != NULL &&
+			   may_keep_data(map, policies[i]);
+	return keepers;
+}
+
+/* Whether a shard of policy `own` may exclude the name from all policies before it has looked for the subject. */
+static bool speaks_for_all(const struct node *node, const struct erase_poll *poll, uint64_t own)
+{
+	return counts_everywhere(node, poll) && other_keepers(node, poll, own) == 0;
+}
+
+static void add_exclusion_for(struct bytes policy, struct exclusion items[ERASE_POLICIES_MAX], unsigned *count)
+{
+	if (*count == ERASE_POLICIES_MAX)
+		return;
+	items[*count] = items[0];
+	snprintf(items[(*count)++].policy, POLICY_NAME_MAX, "%.*s", (int)policy.size, (const char *)policy.data);
+}
+
+/* The exclusions that a shard of policy `own` makes: one for all policies, or one for each that the client may write
+ * and that is not left to its own shards. Returns how many. The first item has the name's hash in any case. */
+static unsigned own_exclusions(const struct node *node, const struct erase_poll *poll, uint64_t own, uint64_t version,
 	struct exclusion items[ERASE_POLICIES_MAX])
 {
+	const struct cluster_map *map = node_map_in_force(node);
 	const struct erase_request *request = &poll->request;
-	const struct exclusion item = exclusion_of(node, poll, version);
+	const bool everywhere = counts_everywhere(node, poll);
 	unsigned count = 0;
 
-	items[0] = item;
-	if (counts_everywhere(node, poll))
+	items[0] = exclusion_of(node, poll, version);
+	if (speaks_for_all(node, poll, own))
 		return 1;
 	for (uint32_t i = 0; i < request->policy_count; i++) {
-		const struct bytes name = request->policies[i].name;
+		const struct erase_policy *policy = &request->policies[i];
 
-		if (!poll->writable[i])
-			continue;
-		assert(name.size > 0); /* Only a deleted policy has none, and that would mean all. */
-		items[count] = item;
-		snprintf(items[count++].policy, POLICY_NAME_MAX, "%.*s", (int)name.size, (const char *)name.data);
+		/* Only a deleted policy has no name, and that would mean all. */
+		if ((everywhere || poll->writable[i]) && policy->name.size > 0 &&
+			(policy->id == own || !may_keep_data(map, policy->id)))
+			add_exclusion_for(policy->name, items, &count);
+	}
+	for (uint32_t i = 0; everywhere && i < map->inventory->policy_count; i++) {
+		const char *former = map->inventory->policies[i].name;
+
+		if (map_policy_by_name(map, former) == NULL) /* No home speaks for an ancestor's policy. */
+			add_exclusion_for(bytes_text(former), items, &count);
 	}
 	return count;
 }
@@ -281,12 +336,12 @@ void erase_exclude_record(struct node *node, struct erase_poll *poll, bool first
 
 	if (!keeps_records(node) || poll->version == 0 || !has_own_exclusion(node, poll))
 		return;
-	const unsigned count = own_exclusions(node, poll, 0, items);
-
-	for (size_t i = 0; count > 0 && i < node_hosted_slots(node); i++) {
+	for (size_t i = 0; i < node_hosted_slots(node); i++) {
 		struct hosted *hosted = node_hosted_at(node, i);
+		const unsigned count =
+			takes_record(node, poll, hosted) ? own_exclusions(node, poll, hosted->policy, 0, items) : 0;
 
-		if (!takes_record(node, poll, hosted))
+		if (count == 0)
 			continue;
 		watch_deletions(node, poll, hosted);
 		struct buffer *step = records_of(node, poll, hosted, items, count);
@@ -366,7 +421,7 @@ bool erase_exclude(struct node *node, const struct erase_poll *poll)
 
 	if (!has_own_exclusion(node, poll))
 		return true;
-	const unsigned count = own_exclusions(node, poll, poll->version, items);
+	const unsigned count = own_exclusions(node, poll, 0, poll->version, items);
 
 	restore_fence_note(node, items);
 	for (unsigned i = 0; poll->version != 0 && !keeps_records(node) && i < count; i++)
@@ -392,11 +447,11 @@ bool erase_exclude_vouch(
 {
 	uint64_t version = 0;
 
-	if (hosted->policy != poll->query.home || counts_everywhere(node, poll))
+	if (hosted->policy != poll->query.home || speaks_for_all(node, poll, hosted->policy))
 		return true;
 	if (poll->request.kind == ERASE_SUBJECT)
 		version = finding->erased;
-	else if (poll->named && finding->subject_open && may_write(poll, hosted->policy))
+	else if (poll->named && finding->subject_open && (poll->admin || may_write(poll, hosted->policy)))
 		version = finding->version;
 	if (version != 0 && finding->vouched_ns == 0) {
 		const bool dated = !keeps_records(node) || poll->request.kind == ERASE_SUBJECT;
@@ -427,13 +482,17 @@ static struct exclusion_doubts doubts_of(const struct node *node, const struct e
 		return doubts;
 	}
 	const bool home_decides = erase_request_policy(request, poll->query.home) != NULL && !poll->has_home;
+	const bool everywhere = counts_everywhere(node, poll);
 
-	if (counts_everywhere(node, poll) || poll->vouched_ns != 0 || home_decides)
+	if ((everywhere && other_keepers(node, poll, 0) <= 1) || poll->vouched_ns != 0 || home_decides)
 		return doubts;
 	if (lost_changes_concern(map, request))
-		doubts.strayed = strayed;
+		doubts.strayed = everywhere ? strayed_past_homes : strayed;
 	for (uint32_t i = 0; i < request->policy_count; i++) {
-		if (poll->writable[i] || erase_is_only_directory(map, &poll->query, request->policies[i].id))
+		if (everywhere && request->policies[i].name.size == 0)
+			doubts.deleted = deleted_policy;
+		if (everywhere || poll->writable[i] ||
+			erase_is_only_directory(map, &poll->query, request->policies[i].id))
 			continue;
 		if (request->policies[i].name.size == 0) {
 			doubts.deleted = unchecked_key;
