@@ -23,7 +23,7 @@ static const char *const basis[] = {
 	"Requests to move or erase customers are counted from the access logs. Erasures of single items are not "
 	"counted, but the deadline for deleted data covers them.",
 	"Legal holds were counted when this report was prepared. A hold that ended earlier has left no record."
-	" Requests to erase include those that a hold has deferred.",
+	" Requests to erase include those that a hold or retention has deferred.",
 	NULL,
 };
 
@@ -108,14 +108,17 @@ static json_t *request_count(const struct sources *sources, const char *name, ui
 
 /* --- one policy -------------------------------------------------------------------------------------- */
 
-/* Only the map has the whole rule, and only its present version. */
+/* Only the map has the whole rule, and it forgets old versions. */
 static json_t *version_in_words(const struct rule_version *version)
 {
 	const struct cluster_map *map = version->cluster->ancestor == NULL ? version->cluster->map : NULL;
-	const struct policy *present = map != NULL ? map_policy_by_name(map, version->rules.name) : NULL;
-	const bool is_present = present != NULL && present->epoch == version->rules.epoch;
+	uint64_t since_us, until_us;
+	const struct policy *whole =
+		map != NULL ? map_policy_as_of(map, version->rules.id, version->rules.epoch, &since_us, &until_us)
+			    : NULL;
+	const bool is_whole = whole != NULL && whole->epoch == version->rules.epoch;
 
-	return rule_in_words(is_present ? present : &version->rules, is_present);
+	return rule_in_words(is_whole ? whole : &version->rules, is_whole);
 }
 
 /* Versions that read alike are shown as one. */

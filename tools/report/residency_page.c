@@ -73,13 +73,15 @@ static void write_holds(FILE *out, const json_t *holds)
 {
 	const uint64_t held = field_u64(holds, "held_subjects"), deferred = field_u64(holds, "deferred_erasures");
 
-	html_element(out, "h3", "Legal holds");
+	html_element(out, "h3", "Legal holds and deferred erasures");
 	if (!json_is_object(holds))
 		html_element(out, "p", "They were not counted.");
-	else if (held == 0)
+	else if (held + deferred == 0)
 		html_element(out, "p", "The servers report none at present.");
 	else
-		fprintf(out, "<p>At present, holds cover %" PRIu64 " customer%s and defer %" PRIu64 " erasure%s.</p>\n",
+		fprintf(out,
+			"<p>At present, holds cover %" PRIu64 " customer%s. Holds and retention defer %" PRIu64
+			" erasure%s.</p>\n",
 			held, plural(held), deferred, plural(deferred));
 }
 

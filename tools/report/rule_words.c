@@ -44,6 +44,13 @@ static void add_sentence(json_t *sentences, const char *before, json_t *words, c
 	json_decref(words);
 }
 
+static json_t *retention_in_words(uint32_t retain_s)
+{
+	const uint32_t years = retain_whole_years(retain_s);
+
+	return years != 0 ? json_sprintf("%u year%s", years, plural(years)) : duration_in_words(retain_s);
+}
+
 json_t *rule_in_words(const struct policy *rules, bool is_whole)
 {
 	json_t *sentences = json_array();
@@ -59,6 +66,9 @@ json_t *rule_in_words(const struct policy *rules, bool is_whole)
 		append_text(sentences, "Must be encrypted on disk.");
 	add_sentence(sentences, "Deleted data must leave the servers' disks within ",
 		duration_in_words(rules->erase_within_s), "");
+	if (rules->retain_s > 0)
+		add_sentence(sentences, "Each item must be kept unchanged for ", retention_in_words(rules->retain_s),
+			" after it was written, even if its erasure is requested");
 	if (!is_whole)
 		append_text(sentences, "Any rule on encryption, retention or logging is not on record for this time.");
 	else if (rules->access_log_keep_s > 0)

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/time_units.h"
 #include "client/scan/listing.h"
 #include "client/subject/subject.h"
 #include "client/view/form.h"
@@ -17,6 +18,7 @@ struct reader {
 	struct report *report;
 	dom_bytes name;
 	bool with_values;
+	uint32_t retain_s; /* Of the subject's home. */
 	uint64_t value_bytes, values_omitted;
 	uint64_t large_left; /* Bytes of a large value whose pieces are still to come. */
 	int code;
@@ -71,6 +73,10 @@ static void add_key(struct reader *reader, const dom_call *page, size_t row, jso
 	set_bytes(key, "key", FORM_UTF8, from_api(dom_call_key(page, row)));
 	set(key, "written_at", json_time_us((uint64_t)dom_call_written_us(page, row)));
 	set(key, "expires_at", expiry_of(page, row));
+	set(key, "retained_until",
+		json_time_us(reader->retain_s != 0
+				     ? (uint64_t)dom_call_written_us(page, row) + reader->retain_s * SECOND_US
+				     : 0));
 	reader->large_left = dom_call_is_large(page, row) ? dom_call_size(page, row) : 0;
 	if (!reader->with_values)
 		return;
@@ -158,7 +164,9 @@ static void read_subject(struct reader *reader, const dom_call *lookup, json_t *
 {
 	const enum dom_subject_state state = dom_call_subject_state(lookup);
 	const bool has_home = dom_call_status(lookup) == DOM_OK;
+	const struct policy *home = map_policy_by_name(reader->session.map, dom_call_home(lookup, 0));
 
+	reader->retain_s = home != NULL ? home->retain_s : 0;
 	set(document, "home",
 		json_pack("{so ss so}", "policy", text_or_null(dom_call_home(lookup, 0)), "state",
 			dom_subject_state_name(state), "destination", text_or_null(dom_call_destination(lookup))));

@@ -43,14 +43,20 @@ static void value_cell(FILE *out, const json_t *key, const struct html_column *c
 		write_attachment(out, key, "The beginning of a long text");
 }
 
+static void write_time_note(FILE *out, const char *words, const json_t *time)
+{
+	if (!json_is_string(time))
+		return;
+	fprintf(out, "<small>%s ", words);
+	html_time(out, time);
+	fputs("</small>", out);
+}
+
 static void written_cell(FILE *out, const json_t *key, const struct html_column *column)
 {
 	html_cell_time(out, key, column);
-	if (!json_is_string(field_of(key, "expires_at")))
-		return;
-	fputs("<small>expires ", out);
-	html_time(out, field_of(key, "expires_at"));
-	fputs("</small>", out);
+	write_time_note(out, "retained until", field_of(key, "retained_until"));
+	write_time_note(out, "expires", field_of(key, "expires_at"));
 }
 
 /* The column's own field is never null. */
@@ -81,7 +87,7 @@ static void request_cell(FILE *out, const json_t *request, const struct html_col
 	html_text(out, field_text(request, "policy"));
 	html_element(out, "small",
 		strcmp(outcome, "ok") == 0	  ? "Accepted"
-		: strcmp(outcome, "held") == 0	  ? "Deferred by a legal hold"
+		: strcmp(outcome, "held") == 0	  ? "Deferred or refused by a legal hold or retention"
 		: strcmp(outcome, "unknown") == 0 ? "Outcome unknown"
 						  : "Not accepted");
 }
@@ -188,12 +194,13 @@ static void write_holds(FILE *out, const json_t *document)
 		{ "Placed by", "author", 23, NULL, NULL }, { "Prevents changes", "preserve", 13, NULL, NULL },
 		{ "From", "placed", 15, html_cell_time, NULL }, { "Until", "until", 15, html_cell_time, "Its release" },
 		{ 0 } };
-	static const struct html_column erasures[] = { { "Erasure that waits for the holds to end", "name", 70,
-							       escaped_name_cell, "The customer" },
-		{ "Requested", "requested", 30, html_cell_time, NULL }, { 0 } };
+	static const struct html_column erasures[] = { { "Erasure that waits for holds and retention to end", "name",
+							       60, escaped_name_cell, "The customer" },
+		{ "Requested", "requested", 20, html_cell_time, NULL },
+		{ "Retained until", "retained_until", 20, html_cell_time, "No date" }, { 0 } };
 
-	html_element(out, "h2", "Legal holds");
-	write_list(out, field_of(document, "holds"), holds, "There are none at present.");
+	html_element(out, "h2", "Legal holds and deferred erasures");
+	write_list(out, field_of(document, "holds"), holds, "There are no holds at present.");
 	if (json_array_size(field_of(document, "deferred_erasures")) > 0)
 		html_table(out, field_of(document, "deferred_erasures"), erasures, "");
 }
