@@ -50,7 +50,7 @@ enum dom_status {
 	DOM_ACCESS_DENIED = 19, /* Access control is on, and this client lacks the right; the message names it. */
 	DOM_REPLACED = 20,	/* A newer consumer has opened the feed. */
 	DOM_OUT_OF_BOUNDS = 21, /* An addition would have passed a bound, so nothing was changed. */
-	DOM_HELD = 22 /* A legal hold preserves the key, so nothing was written. From an erasure: it is deferred. */
+	DOM_HELD = 22 /* A hold or retention keeps the key; nothing was written. From an erasure: it is deferred. */
 };
 
 /* How fresh a read must be. All are answered by the nearest replica that the policy allows, if it can. */

@@ -122,6 +122,14 @@ export function exactly(seconds) {
 	const [length, unit] = UNITS.find(([length]) => seconds >= length && seconds % length === 0) ?? [1, 's'];
 	return `${seconds / length} ${unit}`;
 }
+/**
+ * A policy's `retain`, whose years include their leap days.
+ * @param {number} seconds
+ */
+export function retention(seconds) {
+	const years = Math.floor(seconds / (365 * 86400));
+	return years > 0 && Math.ceil(years * 365.25) * 86400 === seconds ? `${years} y` : exactly(seconds);
+}
 export const ago = (time) => `${duration(Math.max(0, (Date.now() - Date.parse(time)) / 1000))} ago`;
 export function size(bytes) {
 	const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB'];

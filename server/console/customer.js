@@ -3,6 +3,7 @@
 import { html } from 'htm/preact';
 import { useState } from 'preact/hooks';
 import { Answered, Problem, useAsked } from './asked.js';
+import { retention } from './cluster.js';
 import { AccessHistory } from './customer_access.js';
 import { ErasureState } from './erasure.js';
 import { Either, quoted } from './key.js';
@@ -17,7 +18,7 @@ import { Receipt } from './receipt.js';
  *   erasure?: ?import('./erasure.js').Erasure }} Subject
  * @typedef {{ node: string, label: string, region: string, role: string, state: string, health: string }} Replica
  * @typedef {{ shards: { id: string, replicas: Replica[] }[], nodes: { id: string, place: string }[],
- *   policies: { name: string, store_in: string[], read_from: string[] }[] }} ClusterMap
+ *   policies: { name: string, store_in: string[], read_from: string[], retain_s: number }[] }} ClusterMap
  * @typedef {{ id: string, policy: string, target: string, place: string, kept: unknown }} Backups
  */
 /**
@@ -62,6 +63,7 @@ function Copies({ subject, binding }) {
 		<section aria-label="Home"><h2>Home</h2><dl>
 			<div><dt>Stored in</dt><dd>${policy?.store_in.join(', ') ?? '–'}</dd></div>
 			<div><dt>Read from</dt><dd>${policy?.read_from.join(', ') ?? '–'}</dd></div>
+			${!!policy?.retain_s && html`<div><dt>Retains</dt><dd>each key for ${retention(policy.retain_s)}</dd></div>`}
 			<div><dt>Shard</dt><dd>${subject.shard ?? '–'}</dd></div>
 			<div><dt>Directory</dt><dd>policy ${binding.directory}, which holds a hash of the name</dd></div>
 		</dl></section></div>`;
@@ -102,7 +104,7 @@ function Aliases({ path }) {
 }
 
 /** @typedef {{ id: number, reason: string, author: string, preserve: boolean, placed: string, until: ?string }} Hold */
-/** @typedef {{ kind: string, name: string, requested: string }} DeferredErasure */
+/** @typedef {{ kind: string, name: string, requested: string, retained_until: ?string }} DeferredErasure */
 
 /** @param {{ path: string }} properties */
 function Holds({ path }) {
@@ -118,6 +120,7 @@ function Holds({ path }) {
 	const erasure_columns = [
 		['Erases', (row) => html`${row.kind} <code>${row.name}</code>`, 'prose'],
 		['Requested', (row) => time(row.requested)],
+		['Retained until', (row) => (row.retained_until ? time(row.retained_until) : '–')],
 	];
 	/** @param {{ holds: Hold[], deferred_erasures: DeferredErasure[] }[]} items */
 	const draw = ([{ holds, deferred_erasures }]) => html`<div>

@@ -1,7 +1,7 @@
 // server/console/residency.js: where copies are against where they may be, and what was refused, erased and recorded to keep
 // it so.
 import { html } from 'htm/preact';
-import { ago, duration, exactly, layer_name, plural, presence, regions_of, selectors, strays_of } from './cluster.js';
+import { ago, duration, exactly, layer_name, plural, presence, regions_of, retention, selectors, strays_of } from './cluster.js';
 import { live, useLive } from './live.js';
 import { Bad, Command, Good, none_wanted, Table } from './parts.js';
 
@@ -33,6 +33,7 @@ const policy_columns = (regions) => [
 	['Stored in', (policy) => selectors(policy.store_in, policy.never_in), 'prose'],
 	...regions.map(({ name }) => [name, (policy) => html`<${Presence} here=${policy.found.get(name)} />`]),
 	['Erased within', (policy) => exactly(policy.erase_within_s), 'number'],
+	['Retained for', (policy) => (policy.retain_s ? retention(policy.retain_s) : '–'), 'number'],
 ];
 const door_columns = [
 	['Check', (door) => layer_name(door.name)],

@@ -137,9 +137,9 @@ const struct error_code error_codes[] = {
 	{ "DOM-K008", EXIT_OUT_OF_BOUNDS, "out of bounds",
 		"The sum of an addition would have been below --min, above --max or outside 64 bits, so the\n"
 		"counter was not changed. The message gives its current value." },
-	{ "DOM-K009", EXIT_HELD, "under a legal hold",
-		"An erasure is deferred, and runs when the subject's last hold has ended. A write of a preserved\n"
-		"key changed nothing. `domctl subject holds SUBJECT` lists the holds." },
+	{ "DOM-K009", EXIT_HELD, "under a legal hold or retention",
+		"An erasure is deferred, and runs when the subject's last hold and the keys' retention have ended.\n"
+		"A write of a preserved or retained key changed nothing. See `domctl subject holds SUBJECT`." },
 	{ "DOM-M001", EXIT_NOT_FOUND, "not found in the cluster",
 		"No region, node, policy, binding, shard or operation has this name. `domctl NOUN list` shows\n"
 		"those that exist." },

@@ -110,7 +110,7 @@ static const struct topic {
 			" 8  busy                          19  access denied\n"
 			"                                  20  feed consumer replaced\n"
 			"                                  21  out of bounds\n"
-			"                                  22  under a legal hold\n"
+			"                                  22  legal hold or retention\n"
 			"                                 125  internal error\n" },
 	{ "formats", "-o table    human-readable; no colour in a pipe\n"
 		     "-o wide     with more columns\n"

@@ -275,6 +275,7 @@ static void place_on_one_node(struct policy_file *file)
 			.shards = 1, /* Creating shards takes most of the start. */
 			.erase_within_s = rules->erase_within_s,
 			.ttl_ms = rules->ttl_ms,
+			.retain_s = rules->retain_s,
 			.access_log_keep_s = rules->access_log_keep_s,
 			.access_log_mib = rules->access_log_mib };
 

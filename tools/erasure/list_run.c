@@ -289,7 +289,8 @@ int list_run_report(struct list_run *run)
 		return fail_with_first(
 			run, LIST_INCOMPLETE, counts[LIST_INCOMPLETE], "DOM-E001", "have no complete receipt");
 	if (counts[LIST_DEFERRED] > 0)
-		return fail_with_first(run, LIST_DEFERRED, counts[LIST_DEFERRED], NULL, "are under a legal hold");
+		return fail_with_first(
+			run, LIST_DEFERRED, counts[LIST_DEFERRED], NULL, "are kept by a legal hold or retention");
 	if (counts[LIST_NOT_FOUND] > 0)
 		return fail_with_first(run, LIST_NOT_FOUND, counts[LIST_NOT_FOUND], "DOM-E005", "were not found");
 	return EXIT_OK;

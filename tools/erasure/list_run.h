@@ -14,7 +14,7 @@ enum list_result {
 	LIST_PENDING,
 	LIST_ERASED,	  /* The receipt is complete, and does not deny that the subject was found. */
 	LIST_NOT_FOUND,	  /* The receipt is complete, but nothing was found. */
-	LIST_DEFERRED,	  /* A legal hold keeps the subject. */
+	LIST_DEFERRED,	  /* A legal hold or retention keeps the subject. */
 	LIST_INCOMPLETE,  /* There is no complete receipt. */
 	LIST_FAILED,	  /* The erasure was refused, or its outcome is unknown. */
 	LIST_INVALID,	  /* The receipt does not verify. */

@@ -6,6 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/units.h"
+#include "policy/field.h"
 #include "policy/map/reach.h"
 #include "policy/map/subject_binding.h"
 #include "policy/restore/unfilled.h"
@@ -315,6 +317,26 @@ static bool may_store_on(const struct cluster_map *map, const struct policy *pol
 	return map_node_may_store(map, policy, &map->nodes[position]);
 }
 
+/* The cluster that made the backup can have shortened a retention only with the approval that this needs. */
+static int check_retention(const struct restore_plan *plan, const struct policy *then, const struct policy *now)
+{
+	const struct cluster_map *map = plan->session.map;
+	char cure[2 * POLICY_NAME_MAX + 96], period[UNITS_TEXT_MAX];
+	struct text text;
+
+	if (now->retain_s >= then->retain_s || plan->request.relocate ||
+		memcmp(plan->rules->cluster, map->cluster, sizeof(map->cluster)) == 0)
+		return EXIT_OK;
+	text_init(&text, period, sizeof(period));
+	field_write(field_with_flag(FIELD_FLAG_RETAIN), then, &text);
+	snprintf(cure, sizeof(cure), "set retain: %s in policy %s, or accept this with --relocate --confirm %s", period,
+		now->name, map->name);
+	return fail(plan->session.invocation, "DOM-A001",
+		"today's rules would end the retention of backed-up keys early", cure,
+		"policy %s retained its keys for %s, and they would go to today's policy %s, which retains less",
+		then->name, period, now->name);
+}
+
 /* The keys of `part` go to today's policy `now`. */
 static int check_destination(const struct restore_plan *plan, struct restore_part *part, const struct policy *now)
 {
@@ -327,7 +349,7 @@ static int check_destination(const struct restore_plan *plan, struct restore_par
 		part->penalty[i] |= may_store_on(map, now, i) ? 0 : PENALTY_DESTINATION;
 	}
 	if (node == NULL || plan->request.relocate)
-		return EXIT_OK;
+		return check_retention(plan, then, now);
 	snprintf(cure, sizeof(cure), "correct the rules, or accept this with --relocate --confirm %s", map->name);
 	return fail(plan->session.invocation, "DOM-A001",
 		"today's rules would store backed-up keys in a place that their policy did not allow", cure,

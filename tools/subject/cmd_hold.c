@@ -1,5 +1,7 @@
 /* domctl subject hold, release and holds. Each ends by printing the subject's holds. */
+#include "base/units.h"
 #include "client/subject/subject.h"
+#include "policy/field.h"
 #include "tools/cli/errors.h"
 #include "tools/cli/output.h"
 #include "tools/subject/command.h"
@@ -22,21 +24,36 @@ static int read_holds(struct subject_command *command, json_t **item)
 	return EXIT_OK;
 }
 
-static void print_tables(const json_t *item)
+static void print_retention(const struct policy *home)
+{
+	char period[UNITS_TEXT_MAX];
+	struct text text;
+
+	text_init(&text, period, sizeof(period));
+	field_write(field_with_flag(FIELD_FLAG_RETAIN), home, &text);
+	printf("policy %s retains each key for %s after it was written\n", home->name, period);
+}
+
+/* `retaining` is the subject's home if that retains keys, and otherwise NULL. */
+static void print_tables(const json_t *item, const struct policy *retaining)
 {
 	static const struct column hold_columns[] = { { .title = "ID", .field = "id" },
 		{ .title = "PLACED", .field = "placed" }, { .title = "UNTIL", .field = "until" },
 		{ .title = "PRESERVE", .field = "preserve" }, { .title = "AUTHOR", .field = "author" },
 		{ .title = "REASON", .field = "reason" }, { 0 } };
 	static const struct column erasure_columns[] = { { .title = "DEFERRED ERASURE", .field = "name" },
-		{ .title = "KIND", .field = "kind" }, { .title = "REQUESTED", .field = "requested" }, { 0 } };
+		{ .title = "KIND", .field = "kind" }, { .title = "REQUESTED", .field = "requested" },
+		{ .title = "RETAINED UNTIL", .field = "retained_until" }, { 0 } };
 	const json_t *holds = json_object_get(item, "holds"), *erasures = json_object_get(item, "deferred_erasures");
 
 	if (json_array_size(holds) > 0)
 		output_table(stdout, holds, hold_columns, false);
 	else
-		puts(json_array_size(erasures) > 0 ? "no holds; the cluster is running the deferred erasures"
-						   : "no holds");
+		puts(json_array_size(erasures) > 0 && retaining == NULL
+				? "no holds; the cluster is running the deferred erasures"
+				: "no holds");
+	if (retaining != NULL)
+		print_retention(retaining);
 	if (json_array_size(erasures) > 0) {
 		putchar('\n');
 		output_table(stdout, erasures, erasure_columns, false);
@@ -46,14 +63,20 @@ static void print_tables(const json_t *item)
 static int report(struct subject_command *command)
 {
 	json_t *item = NULL;
-	const int code = read_holds(command, &item);
+	int code = subject_command_finish(
+		command, client_find_subject(command->session.client, subject_command_name(command), NULL), true);
+	const struct policy *home =
+		code == EXIT_OK ? map_policy_by_name(command->session.map, dom_call_home(command->call, 0)) : NULL;
 
+	if (code == EXIT_OK)
+		code = read_holds(command, &item);
 	if (code != EXIT_OK)
 		return code;
 	json_t *items = json_pack("[o]", item);
 
+	set(item, "retain_s", json_integer(home != NULL ? home->retain_s : 0));
 	if (!output_machine(command->invocation, "SubjectHolds", session_cluster(&command->session), items, "subject"))
-		print_tables(item);
+		print_tables(item, home != NULL && home->retain_s != 0 ? home : NULL);
 	json_decref(items);
 	return EXIT_OK;
 }

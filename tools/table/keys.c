@@ -334,7 +334,7 @@ static const struct command keys_commands[] = {
 		.detail = "Queues the deletion; the bytes leave the disks within erase_within. With --wait, they\n"
 			  "are removed now from every policy in `among`, and the output is an ErasureReceipt.\n"
 			  "Exit 0 also if the subject has no home; 15: a node has not confirmed; 22: a legal hold\n"
-			  "has deferred the erasure.",
+			  "or retention has deferred the erasure.",
 		.example = "domctl subject erase cust/42 --wait --receipt receipt.json",
 		.flags = FLAGS(&flag_erase_wait, &flag_receipt, &flag_key_format),
 		.kind = "Subject",
@@ -386,7 +386,7 @@ static const struct command keys_commands[] = {
 		.arguments = "SUBJECT",
 		.argument_min = 1,
 		.argument_max = 1,
-		.summary = "list a subject's legal holds and deferred erasures",
+		.summary = "list a subject's legal holds, retention and deferred erasures",
 		.example = "domctl subject holds cust/42",
 		.flags = FLAGS(&flag_key_format),
 		.kind = "SubjectHolds",

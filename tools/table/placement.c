@@ -171,7 +171,7 @@ static const struct command placement_commands[] = {
 		.argument_max = 1,
 		.complete =
 			"store_in|never_in|copies|spread|copy_in|survive|witness_in|ack|reads|lead_in|follow|read_from|"
-			"write_from|transit|isolated|erase_within|ttl",
+			"write_from|transit|isolated|erase_within|ttl|retain",
 		.summary = "describe a policy field (offline)",
 		.example = "domctl policy explain survive",
 		.kind = "FieldList",

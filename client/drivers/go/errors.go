@@ -32,7 +32,7 @@ const (
 	ErrAccessDenied      Status = C.DOM_ACCESS_DENIED      // The client lacks the right that the message names.
 	ErrReplaced          Status = C.DOM_REPLACED           // A newer consumer has taken over the feed.
 	ErrOutOfBounds       Status = C.DOM_OUT_OF_BOUNDS      // A sum would pass a bound; nothing was changed.
-	ErrHeld              Status = C.DOM_HELD               // A legal hold preserves the key, or defers the erasure.
+	ErrHeld              Status = C.DOM_HELD               // A hold or retention keeps the key, or defers the erasure.
 )
 
 // Name returns the status in the form "residency_refused".

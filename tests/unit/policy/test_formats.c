@@ -522,6 +522,7 @@ static void test_changes(void **state)
 	GOLDEN("policy-version-6", policy, PLAIN_RULES, .shards = 9);
 	GOLDEN("policy-version-7", policy, PLAIN_RULES, .owners = ONE_PLACE("e"));
 	GOLDEN("policy-encrypted", policy, PLAIN_RULES, .encrypted = true);
+	GOLDEN("policy-retain", policy, PLAIN_RULES, .retain_s = 48);
 }
 
 /* --- backups and restores ----------------------------------------------------------------------------------- */

@@ -570,6 +570,36 @@ static void test_shorter_access_log_needs_approval(void **state)
 	old_map->policies[0].access_log_keep_s = old_map->policies[0].access_log_mib = 0;
 }
 
+/* Policy 0 retains for 100 s and has the prefix "a". Policy 1 differs from it only in what it retains. */
+static void test_ending_a_retention_needs_approval(void **state)
+{
+	enum { PREFIX = 1, NESTED = 2, EXACT = BINDINGS - 1 };
+	static const struct {
+		uint32_t retain_s[2];
+		unsigned binding, policies; /* As in struct rules. */
+		region_set approvers;
+	} cases[] = { { { 100, 0 }, PREFIX, 1, 0 }, { { 101, 0 }, PREFIX, 1, 0 }, { { 99, 0 }, PREFIX, 1, 1 },
+		{ { 0, 0 }, PREFIX, 1, 1 }, { { 100, 100 }, PREFIX, 2, 0 }, { { 100, 99 }, PREFIX, 2, 1 },
+		{ { 100, 99 }, NESTED, 2, 1 }, { { 100, 99 }, EXACT, 2, 1 }, { { 100, 100 }, PREFIX, 0, 1 } };
+	const struct rules before = { .regions = { { true, false, 1, 0 } },
+		.policies = { { 0, COUNT(lists), 0, 0, 1, false, false }, { 0, COUNT(lists), 0, 0, 1, false, false } },
+		.bindings = { [PREFIX] = { 1, 1 } } };
+
+	(void)state;
+	for (unsigned i = 0; i < COUNT(cases); i++) {
+		struct rules after = before;
+
+		after.bindings[cases[i].binding].before = after.bindings[cases[i].binding].after = cases[i].policies;
+		build(old_map, &before);
+		build(new_map, &after);
+		old_map->policies[0].retain_s = 100;
+		for (unsigned policy = 0; policy < 2; policy++)
+			new_map->policies[policy].retain_s = cases[i].retain_s[policy];
+		assert_int_equal(widenings_find(old_map, new_map, NULL, NULL), cases[i].approvers);
+	}
+	old_map->policies[0].retain_s = new_map->policies[0].retain_s = new_map->policies[1].retain_s = 0;
+}
+
 /* --- closed homes --- */
 
 enum { FRANKFURT = 0, EU = 1, US = 4, PARIS = 9, NOWHERE = COUNT(lists) }; /* Positions in `lists`. */
@@ -735,6 +765,7 @@ int main(void)
 		cmocka_unit_test(test_losing_encryption_needs_approval),
 		cmocka_unit_test(test_enclosing_region_brings_its_ca),
 		cmocka_unit_test(test_shorter_access_log_needs_approval),
+		cmocka_unit_test(test_ending_a_retention_needs_approval),
 		cmocka_unit_test_setup_teardown(test_a_closed_home_has_no_say_in_the_others, at_level_3, at_no_level),
 		cmocka_unit_test_setup_teardown(test_closing_sends_no_client_abroad, at_level_3, at_no_level),
 		cmocka_unit_test_setup_teardown(test_a_home_with_the_same_owner_always_counts, at_level_3, at_no_level),

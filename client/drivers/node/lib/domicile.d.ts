@@ -484,7 +484,7 @@ export class CancelledError extends DomicileError {}
 export class AccessDeniedError extends DomicileError {}
 /** A newer consumer has taken over the feed. Opening the feed again would take it back. */
 export class ReplacedError extends DomicileError {}
-/** A legal hold preserves the key, so nothing was written. From an erasure: it is deferred until the release. */
+/** A legal hold or retention keeps the key, so nothing was written. From an erasure: it is deferred. */
 export class HeldError extends DomicileError {}
 /** The sum of add() would have passed a bound, so nothing was changed. */
 export class OutOfBoundsError extends DomicileError {

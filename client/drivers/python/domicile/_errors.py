@@ -110,7 +110,7 @@ class OutOfBoundsError(Error):
 
 
 class HeldError(Error):
-    """A legal hold preserves the key, so nothing was written. From an erasure: it is deferred until the release."""
+    """A legal hold or retention keeps the key, so nothing was written. From an erasure: it is deferred."""
     status = 22
 
 

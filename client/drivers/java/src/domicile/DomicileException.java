@@ -244,7 +244,7 @@ public class DomicileException extends RuntimeException {
         }
     }
 
-    /** A legal hold preserves the key, so nothing was written. From an erasure: it is deferred until the release. */
+    /** A legal hold or retention keeps the key, so nothing was written. From an erasure: it is deferred. */
     public static final class Held extends DomicileException {
         private static final long serialVersionUID = 1;
 
