@@ -140,6 +140,7 @@ JURISDICTION_KINDS = {
 LATE_KINDS = {
     "erase_list": Kind(lists.erase_list, 2, {"form": tuple(lists.FORMS)}),
     "hold_subject": Kind(holds.hold_subject, 2, {"subject": SUBJECTS, "preserve": YES_NO, "node": NODES}),
+    "retain_keys": Kind(holds.retain_keys, 2, {"node": NODES}),
 }
 SPECIAL_KINDS = OUTAGE_KINDS | DISASTER_KINDS | DAMAGE_KINDS | NETWORK_KINDS | JURISDICTION_KINDS | LATE_KINDS
 KINDS |= SPECIAL_KINDS

@@ -1,14 +1,18 @@
-"""A legal hold, from its placement to the erasure that it has deferred."""
+"""A legal hold and a retention, each from its beginning to the erasure that it has deferred."""
+import json
 import re
 
 import steps_cluster as clusters
 import steps_data as data
-from administration import insist, persist
+from administration import apply_rules, approve_proposals, insist, persist, read_rules, settle
 from processes import attempts
 from violation import Invariant
 from world import World
 
 HELD = 22
+# The application never uses these, so the model's keys can be written while they retain.
+RECORDS, RETAINING = "records/", ("records-1", "records-2")
+IN_EU = ("--as-region", "fra")
 
 
 def exported(world: World, subject: str) -> set[str]:
@@ -59,3 +63,59 @@ def hold_subject(world: World, subject: str, preserve: str, node: str) -> None:
     else:
         world.report(Invariant.WHOLE, "a deferred erasure did not run after the release", subject)
     data.erase_subject(world, subject)
+
+
+def records(world: World) -> set[tuple[str, str, str]]:
+    rows = insist(world.site, "key", "scan", RECORDS, "--value-format", "utf8", *IN_EU).items
+    return {(row["key"], row["value"], row["written_at"]) for row in rows}
+
+
+def expect_retained(world: World, *command: str) -> None:
+    result = persist(world.site, *command, *IN_EU, final=[HELD])
+    if result.exit != HELD:
+        world.report(Invariant.HELD, f"{result.verb} is not refused under retention", str(result))
+
+
+def end_retention(world: World, policies: dict[str, dict[str, object]]) -> None:
+    """An owned policy keeps retaining until its owner has approved."""
+    site = world.site
+    if world.features.owners:
+        path = site.cluster.directory / "policies.yaml"
+        path.write_text(json.dumps({"policies": policies}))
+        if (result := persist(site, "policy", "apply", str(path))).code != "DOM-O001":
+            world.report(Invariant.HELD, "a retention ends without its owner's approval", str(result))
+        expect_retained(world, "key", "delete", f"{RECORDS}1")
+        approve_proposals(site)
+    apply_rules(site, {"policies": policies})
+
+
+def retain_keys(world: World, node: str) -> None:
+    """Retention begins after the keys were written, and they change shards and policies while it lasts."""
+    site, (first, second) = world.site, RETAINING
+    if not world.has_level_5 or not clusters.can_change_shards(world):
+        return
+    free = world.features.policy("eu") | ({"owners": ["fra"]} if world.features.owners else {})
+    apply_rules(site, {"policies": {first: free}, "bindings": {RECORDS: first}})
+    for name in ("1", "2", "x/1"):
+        insist(site, "key", "put", RECORDS + name, "an invoice", *IN_EU)
+    apply_rules(site, {"policies": dict.fromkeys(RETAINING, free | {"retain": "1y"})})
+    insist(site, "key", "put", f"{RECORDS}expiring", "an invoice", "--ttl", "1s", *IN_EU, final=[6, HELD])
+    before = records(world)
+    expect_retained(world, "key", "erase", f"{RECORDS}1")
+    clusters.kill(world, node)
+    expect_retained(world, "key", "erase", "--prefix", f"{RECORDS}x/")
+    settle(site)
+    apply_rules(site, {"bindings": {RECORDS: second}})
+    expect_retained(world, "key", "delete", f"{RECORDS}2")
+    expect_retained(world, "key", "put", f"{RECORDS}2", "other")
+    expect_retained(world, "key", "erase", "--prefix", RECORDS)
+    if len(before) != 4 or records(world) != before:
+        world.report(Invariant.HELD, "keys or their dates changed under retention", str(before))
+    end_retention(world, dict.fromkeys(RETAINING, free))
+    if not any(not records(world) for _ in attempts()):
+        world.report(Invariant.WHOLE, "a deferred erasure did not run after the retention", RECORDS)
+    insist(site, "binding", "unset", RECORDS, "--wait", final=[1])
+    for policy in RETAINING:
+        insist(site, "policy", "delete", policy, "--confirm", policy, final=[1])
+    settle(site)
+    world.model.adopt(read_rules(site))
