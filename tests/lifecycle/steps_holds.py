@@ -6,12 +6,13 @@ import steps_cluster as clusters
 import steps_data as data
 from administration import apply_rules, approve_proposals, insist, persist, read_rules, settle
 from processes import attempts
+from rules import REGULAR
 from violation import Invariant
 from world import World
 
 HELD = 22
-# The application never uses these, so the model's keys can be written while they retain.
-RECORDS, RETAINING = "records/", ("records-1", "records-2")
+# The model knows neither these keys nor their policies, so its own keys stay writable. Feeds ignore the name.
+RECORDS, RETAINING = f"records-{REGULAR}/", ("records-1", "records-2")
 IN_EU = ("--as-region", "fra")
 
 
