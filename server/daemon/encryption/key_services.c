@@ -16,8 +16,9 @@
 
 enum {
 	POLL_MS = 20,
-	CANCEL_WAIT_MS = 500, /* For a cancelled call to close its connection or kill its command. */
-	COMMANDS_MAX = 8,     /* At once. A cloud's command line takes about 0.45 s of CPU and 40 MiB. */
+	CANCEL_WAIT_MS = 500,	  /* For a cancelled call to close its connection or kill its command. */
+	COMMANDS_MAX = 8,	  /* At once. A cloud's command line takes about 0.45 s of CPU and 40 MiB. */
+	FAILING_COMMANDS_MAX = 4, /* For keys whose last call failed. They queue apart, because they may hang. */
 };
 static_assert((int)KEY_NAME_MAX == (int)OUTER_KEY_NAME_MAX, "DATA_KEYS stores the names that config/ accepts");
 
@@ -27,6 +28,10 @@ struct job {
 	enum status status;
 	pthread_t thread;
 	struct job *next; /* In `abandoned`. */
+};
+
+struct command_queue {
+	uint64_t queued, ended; /* Since the start. Commands run in the order of the queue. */
 };
 
 struct key_services {
@@ -39,7 +44,8 @@ struct key_services {
 	struct job *abandoned;	    /* Their threads have not been joined. */
 	struct key_failure failure; /* Its status is OK if there is none. */
 	pthread_cond_t command_ended;
-	uint64_t commands_queued, commands_ended; /* Since the start. Commands run in the order of the queue. */
+	struct command_queue commands, failing_commands;
+	bool failing[2 * CONFIG_KEYS_MAX + 2]; /* By position_of(). */
 };
 
 static enum status call_service(struct key_call *call)
@@ -160,19 +166,36 @@ static enum status run_and_await(struct key_services *services, struct job **job
 	return await_job(services, job, error);
 }
 
+/* Names that the settings lack share the position after the last. */
+static uint32_t position_of(const struct encryption_config *config, const char *name)
+{
+	uint32_t at = 0;
+
+	while (config_encryption_key(config, at) != NULL && strcmp(config_encryption_key(config, at), name) != 0)
+		at++;
+	assert(at <= 2 * CONFIG_KEYS_MAX + 1);
+	return at;
+}
+
 /* A command's timeout begins when its turn comes. Every earlier one ends within its own, or at once on shutdown. */
 static enum status perform(struct key_services *services, struct job **job, struct key_error *error)
 {
 	if ((*job)->call.name.kind != KEY_KIND_EXEC)
 		return run_and_await(services, job, error);
+	bool *failing = &services->failing[position_of(services->config, (*job)->name)];
+
 	pthread_mutex_lock(&services->lock);
-	for (const uint64_t turn = services->commands_queued++; turn >= services->commands_ended + COMMANDS_MAX;)
+	struct command_queue *queue = *failing ? &services->failing_commands : &services->commands;
+	const uint64_t width = *failing ? FAILING_COMMANDS_MAX : COMMANDS_MAX, turn = queue->queued++;
+
+	while (turn >= queue->ended + width)
 		pthread_cond_wait(&services->command_ended, &services->lock);
 	pthread_mutex_unlock(&services->lock);
 	const enum status status = run_and_await(services, job, error);
 
 	pthread_mutex_lock(&services->lock);
-	services->commands_ended++;
+	*failing = status == STATUS_CANNOT_CONNECT;
+	queue->ended++;
 	pthread_cond_broadcast(&services->command_ended);
 	pthread_mutex_unlock(&services->lock);
 	return status;

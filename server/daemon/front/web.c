@@ -41,8 +41,9 @@ struct web {
 	bool closing;
 	uint64_t ready_ns; /* Since when every check of `caught_up` has found the node ready; 0 if the last did not. */
 	bool caught_up;	   /* At some time since then. Later lag is that of a busy follower. */
-	struct tls_context *tls; /* NULL: http.tls is off */
-	struct {		 /* when rates were last told */
+	bool lock_seen, lock_surveyed; /* A probe found a key locked; a round of statuses has ended since. */
+	struct tls_context *tls;       /* NULL: http.tls is off */
+	struct {		       /* when rates were last told */
 		uint64_t ns, failed, ops[COUNTS_OPS];
 	} last;
 };
@@ -105,17 +106,19 @@ static unsigned show_ready(void *arg, const char *policy, struct http_check chec
 	return 6;
 }
 
-/* Asks the other nodes only while a key is locked here, and assumes the worst until they have replied. */
+/* Asks the other nodes only while a key is locked here, and assumes the worst until they have first replied. A slow
+ * prober gets the replies that its previous probe asked for. */
 static bool lock_weakens_region(struct web *web)
 {
 	const struct node *node = web->server->node;
 	bool fresh;
 
 	if (!node_has_locked_key(node))
-		return false;
+		return web->lock_seen = web->lock_surveyed = false;
 	const struct statuses *statuses = observer_look(web->observer, &fresh);
 
-	return !fresh || outage_lock_weakens_region(node_map(node), statuses, node_id(node));
+	web->lock_seen = true;
+	return !web->lock_surveyed || outage_lock_weakens_region(node_map(node), statuses, node_id(node));
 }
 
 static void show_caught_up(void *arg, bool ready, struct http_check *result)
@@ -346,6 +349,7 @@ bool web_check_token(const char *path, struct server_failure *failure)
 static void on_observed(void *arg)
 {
 	struct web *web = arg;
+	web->lock_surveyed = web->lock_seen;
 	http_told(web->http);
 }
 
