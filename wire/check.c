@@ -52,8 +52,18 @@ static void answer_codec(struct codec codec, struct check_answer *answer)
 	codec_bytes(codec, &answer->items, ITEMS_SIZE_MAX);
 	codec_tail_flag(codec, &answer->suspended);
 }
-CODEC_ENCODER(check_answer_encode, answer_codec, struct check_answer)
 CODEC_DECODER(check_answer_decode, answer_codec, struct check_answer)
+
+/* K3: an entry that was only prepared is lost under an id that survived. The lost period that is sent therefore begins
+ * before that id, so that no version of domctl takes the entry for an erased one. */
+void check_answer_encode(const struct check_answer *answer, struct packer *packer)
+{
+	struct check_answer sent = *answer;
+
+	if (sent.loss.entries_held != 0 && sent.loss.entries_held <= sent.loss.survived)
+		sent.loss.survived = sent.loss.entries_held - 1;
+	answer_codec(codec_writer(packer), &sent);
+}
 
 static void row_codec(struct codec codec, struct check_row *row)
 {

@@ -58,8 +58,8 @@ struct check_request {
 struct shard_loss {
 	uint64_t survived, resumed; /* The latest recovery may have lost the writes between these. */
 	uint64_t earlier;	    /* Earlier recoveries may have lost writes below this. */
-	uint64_t entries_held; /* Not sent. Directory entries with an id from this on may have been only prepared then.
-				*/
+	/* Directory entries with an id from this on may have been only prepared then. Sent as a lower `survived`. */
+	uint64_t entries_held;
 };
 
 struct check_txns {

@@ -293,6 +293,17 @@ static bool lacks_entry(const struct check *check, const struct listed_row *list
 	return alive;
 }
 
+/* C8: a sign-up writes its marker while the entry is still an intent, which no listing shows. A finding needs two
+ * passes, and the second began after that PREPARE, so it sees either the transaction or its outcome. */
+static bool entry_may_be_prepared(const struct subject_rows *rows, uint64_t oldest_txn)
+{
+	for (const struct home_rows *home = rows->homes; home < rows->homes + rows->home_count; home++)
+		if (oldest_txn != 0 && home->marker.id >= oldest_txn &&
+			(rows->entry_version == 0 || rows->entry.id < home->marker.id))
+			return true;
+	return false;
+}
+
 static void judge(struct merge *merge, const struct listed_row *listed, size_t count)
 {
 	static const enum finding_kind kinds[] = { [FAULT_ENTRY_MISSING] = FINDING_ENTRY_MISSING,
@@ -312,6 +323,10 @@ static void judge(struct merge *merge, const struct listed_row *listed, size_t c
 	merge->check->subjects++;
 	merge->check->unsettled += verdict.fault == SUBJECT_IN_MOTION && job_predates_recovery(&merge->rows);
 	if (verdict.fault == SUBJECT_CONSISTENT || verdict.fault == SUBJECT_IN_MOTION)
+		return;
+	/* Writing a lost entry is safe even then, since that waits for the intent and expects the old version. */
+	if (verdict.safe.action != REPAIR_WRITE_ENTRY &&
+		entry_may_be_prepared(&merge->rows, merge->shards[RECONCILE_DIRECTORY]->state.txns.oldest))
 		return;
 	const struct map_shard *shard = merge->shards[verdict.home]->shard;
 	struct finding finding = { .kind = kinds[verdict.fault],

@@ -91,6 +91,32 @@ static void test_a_lost_entry_is_not_taken_for_an_erasure(void **state)
 	expect(&rows, FAULT_ENTRY_MISSING, REPAIR_NONE);
 }
 
+static void test_an_entry_that_was_only_prepared_is_not_taken_for_an_erasure(void **state)
+{
+	struct check_answer answer = { .state = CHECK_READY, .loss = LOSS };
+	struct subject_rows rows = no_rows();
+	struct unpacker unpacker;
+	struct packer packer;
+	uint8_t encoded[1024];
+
+	(void)state;
+	answer.loss.entries_held = OLD;
+	pack_init(&packer, encoded, sizeof(encoded));
+	check_answer_encode(&answer, &packer);
+	unpack_init(&unpacker, pack_result(&packer));
+	check_answer_decode(&unpacker, &answer);
+	assert_true(unpack_end(&unpacker));
+	rows.directory_loss = answer.loss;
+	rows.homes[A].loss = LOSS;
+	set_marker(&rows, A, SUBJECT_OPEN, OLD, 1);
+	expect(&rows, FAULT_ENTRY_MISSING, REPAIR_WRITE_ENTRY);
+	set_entry(&rows, NEW, 1, B, false);
+	set_marker(&rows, B, SUBJECT_OPEN, NEW, 1);
+	expect(&rows, FAULT_TWO_HOMES, REPAIR_NONE);
+	set_marker(&rows, A, SUBJECT_OPEN, OLD - 1, 1);
+	expect(&rows, FAULT_TWO_HOMES, REPAIR_RETIRE);
+}
+
 static void test_a_home_that_forgot_nothing_keeps_its_subject(void **state)
 {
 	struct subject_rows rows = no_rows();
@@ -285,6 +311,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_the_steps_of_a_move_and_an_erasure_are_no_fault),
 		cmocka_unit_test(test_a_lost_entry_is_not_taken_for_an_erasure),
+		cmocka_unit_test(test_an_entry_that_was_only_prepared_is_not_taken_for_an_erasure),
 		cmocka_unit_test(test_a_home_that_forgot_nothing_keeps_its_subject),
 		cmocka_unit_test(test_outsiders_cannot_have_an_owned_subject_deleted),
 		cmocka_unit_test(test_an_exclusion_decides_unless_the_home_is_owned),

@@ -82,7 +82,8 @@ static bool no_pause(void *arg)
 
 static void recover(unsigned shard, struct lost_period lost)
 {
-	leaders[shard].answer.loss = (struct shard_loss){ hlc_next(0, lost.from_us), hlc_next(0, lost.to_us), 0 };
+	leaders[shard].answer.loss =
+		(struct shard_loss){ .survived = hlc_next(0, lost.from_us), .resumed = hlc_next(0, lost.to_us) };
 }
 
 static int begin(void **state)
@@ -265,6 +266,32 @@ static void test_a_directory_reopens_only_if_no_subject_can_be_hidden(void **sta
 	assert_false(check_reopen(&check));
 }
 
+static void test_a_sign_up_in_progress_is_no_finding(void **state)
+{
+	const struct map_binding binding = { .subject = SUBJECT_BY_KEY,
+		.directory = policies[DESTINATION].id,
+		.among = { policies[SOURCE].id },
+		.among_count = 1 };
+	struct checked_shard checked[] = { { .shard = &shards[SOURCE], .read = true },
+		{ .shard = &shards[DESTINATION], .read = true, .state.txns.oldest = 50 } };
+	const struct listed_row marker = { .version = 51,
+		.type = SUBJECT_ROW_MARKER,
+		.marker = { .state = SUBJECT_OPEN, .id = 50, .generation = 1 } };
+	struct check check = { .map = &map, .shards = checked };
+	struct findings findings = { 0 };
+	struct merge merge = { .check = &check, .binding = &binding, .findings = &findings };
+
+	(void)state;
+	merge.rows = (struct subject_rows){ .home_count = 1, .homes = { { .policy = policies[SOURCE].id } } };
+	judge(&merge, &marker, 1);
+	assert_int_equal(findings.count, 0);
+	checked[DESTINATION].state.txns.oldest = 51;
+	judge(&merge, &marker, 1);
+	assert_int_equal(findings.count, 1);
+	assert_int_equal(findings.at[0].kind, FINDING_ENTRY_MISSING);
+	free(findings.at);
+}
+
 static void test_an_emptied_directory_proves_no_erasure_of_an_older_subject(void **state)
 {
 	struct checked_shard directory = { .shard = &shards[DESTINATION],
@@ -297,6 +324,7 @@ int main(void)
 		cmocka_unit_test_setup(test_a_directory_reopens_only_if_no_subject_can_be_hidden, begin),
 		cmocka_unit_test_setup(test_an_emptied_directory_proves_no_erasure_of_an_older_subject, begin),
 		cmocka_unit_test_setup(test_a_finding_must_last, begin),
+		cmocka_unit_test_setup(test_a_sign_up_in_progress_is_no_finding, begin),
 		cmocka_unit_test_setup(test_only_a_lost_purge_explains_a_stray_row, begin),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

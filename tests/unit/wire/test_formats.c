@@ -185,7 +185,7 @@ static void test_recovery_records(void **state)
 {
 	(void)state;
 	GOLDEN("check-request", check_request, CHECK_WRITE, 0x3f, 2, 3, 5, 1, SLICE("key"), SLICE("items"), false);
-	GOLDEN("check-answer", check_answer, CHECK_OTHER_RANGE, 11, 12, { 13, 14, 15 }, true,
+	GOLDEN("check-answer", check_answer, CHECK_OTHER_RANGE, 11, 12, { 13, 14, 15, 0 }, true,
 		{ 16, 17, 18, 19, 2, { 20, 21 } }, false, { 22, 23, 24, 25, 26, 27 }, { 28, 29, 30, 31, 32, 33 }, 34,
 		SLICE("items"), false);
 	GOLDEN("check-reopen", check_request, .step = CHECK_REOPEN, .pass = 1, .reads_suspended = true);
