@@ -4,6 +4,7 @@
 
 #include "base/array.h"
 #include "base/time_units.h"
+#include "policy/map/awaited.h"
 #include "server/node/core.h"
 #include "server/node/txn/txn.h"
 
@@ -31,6 +32,7 @@ struct question {
 	uint8_t kind;
 };
 struct questions {
+	const struct node *node;
 	struct question *at;
 	size_t count, capacity;
 };
@@ -44,6 +46,13 @@ static void collect(void *arg, uint64_t shard, uint8_t kind, const struct txn_it
 		return;
 	questions->at[questions->count] = (struct question){ shard, questions->count, *item, kind };
 	questions->count++;
+}
+
+static bool is_awaited(void *arg, uint64_t policy)
+{
+	const struct questions *questions = arg;
+
+	return policy_is_awaited(node_map_in_force(questions->node), policy);
 }
 
 static int compare_questions(const void *a, const void *b)
@@ -86,8 +95,8 @@ static void send_query(struct node *node, struct hosted *hosted, const struct qu
 static void maintain(struct node *node, struct hosted *hosted, struct questions *questions)
 {
 	questions->count = 0;
-	wake_by(node,
-		driver_txn_maintain(hosted->driver, node_time(node), collect, questions, &txns_state(node)->recovered));
+	wake_by(node, driver_txn_maintain(hosted->driver, node_time(node), collect, is_awaited, questions,
+			      &txns_state(node)->recovered));
 	if (questions->count > 1)
 		qsort(questions->at, questions->count, sizeof(*questions->at), compare_questions);
 	for (size_t first = 0, end = 0; first < questions->count; first = end) {
@@ -104,7 +113,7 @@ static void maintain(struct node *node, struct hosted *hosted, struct questions 
 void txn_run(struct node *node)
 {
 	const uint64_t earliest_ns = node_now_ns(node) + (uint64_t)RUN_GAP_MS * MS_NS;
-	struct questions questions = { 0 };
+	struct questions questions = { .node = node };
 
 	if (txns_state(node)->wake_ns > node_now_ns(node) || node_failed(node))
 		return;

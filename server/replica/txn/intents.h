@@ -61,12 +61,14 @@ void driver_complete_resolve(const struct driver *driver, const struct txn_step 
 
 /* Passes one item of a query for another shard, or for this one. It must not call the driver. */
 typedef void txn_ask_fn(void *arg, uint64_t shard, uint8_t query_kind, const struct txn_item *item);
+/* Whether a home has been lost, and has yet to be restored. */
+typedef bool txn_awaited_fn(void *arg, uint64_t policy);
 struct txn_recovered {
 	uint64_t committed, aborted; /* Transactions that a leader on this node decided for their client. */
 };
 /* At the leader: recovers stalled transactions and drops old records. Returns when to call it again, or UINT64_MAX. */
-uint64_t driver_txn_maintain(
-	struct driver *driver, struct node_time time, txn_ask_fn *ask, void *arg, struct txn_recovered *recovered);
+uint64_t driver_txn_maintain(struct driver *driver, struct node_time time, txn_ask_fn *ask, txn_awaited_fn *is_awaited,
+	void *arg, struct txn_recovered *recovered);
 /* Packs an answer for each item. The leader also logs a PREVENT if the query asks for one. */
 void driver_txn_asked(
 	struct driver *driver, const struct message_txn_query *query, struct node_time time, struct packer *answers);

@@ -1,14 +1,18 @@
 /* Finishes the transactions whose client has stalled, and drops records that are no longer needed. The leader repeats
  * its queries until the answers suffice, so lost messages and proposals need no handling of their own.
  * replication/txn/outcome.h makes the decisions. */
+#include <assert.h>
 #include <stdlib.h>
 
 #include "base/array.h"
 #include "base/log.h"
 #include "base/time_units.h"
+#include "policy/map/subject.h"
 #include "replication/group/hlc.h"
 #include "server/replica/rows/lost_versions.h"
 #include "server/replica/txn/intents_internal.h"
+#include "wire/alias.h"
+#include "wire/subject.h"
 
 enum {
 	ASK_MS = 100,	   /* Between queries about a stalled transaction, and about records while a fence waits. */
@@ -181,6 +185,7 @@ struct round {
 	struct driver *driver;
 	struct node_time time;
 	txn_ask_fn *ask;
+	txn_awaited_fn *is_awaited;
 	void *arg;
 	struct txn_recovered *recovered;
 	bool may_ask, may_propose;
@@ -256,6 +261,63 @@ static void count_decision(const struct round *round, struct txn_record *record,
 			LOG_S("effect", "other shards may have committed their part of it"));
 }
 
+/* The home that a directory's entry or index row names; 0 for any other part. */
+static uint64_t home_named_by(const struct txn_piece *piece, const struct txn_part *part)
+{
+	struct hash128 hash;
+	struct subject_entry entry;
+	struct alias_entry alias;
+
+	if (piece->command.guard.kind != GUARD_ENTRIES || part->kind != TXN_PUT)
+		return 0;
+	const uint8_t row = guard_parse_key(part->key, &hash);
+	if (row == SUBJECT_ROW_ENTRY && subject_entry_decode(part->value, piece->version, &entry) == STATUS_OK)
+		return entry.home;
+	return row == SUBJECT_ROW_ALIAS && alias_entry_decode(part->value, piece->version, &alias) ? alias.home : 0;
+}
+
+/* Writes the row behind its transaction's abort, unless it exists. */
+static void keep_row(struct round *round, const struct txn_part *put)
+{
+	struct driver *driver = round->driver;
+	uint8_t parts[2 * (TXN_PART_HEAD_MAX + KEY_SIZE_MAX) + ALIAS_ENTRY_SIZE_MAX];
+	struct packer packer;
+
+	pack_init(&packer, parts, sizeof(parts));
+	txn_part_pack(&(struct txn_part){ .kind = TXN_EXPECT, .key = put->key }, &packer);
+	txn_part_pack(put, &packer);
+	assert(!packer.overflow);
+	struct command command = { .kind = COMMAND_TXN,
+		.map_epoch = driver_write_epoch(driver),
+		.value = pack_result(&packer),
+		.guard.kind = GUARD_ENTRIES };
+	batch_flush(driver, &round->batch, round->time);
+	replica_intents(driver)->maintaining++;
+	driver_propose(driver, &command, 0, TOKEN_TXN_MAINTAIN, round->time);
+}
+
+/* C8: a lost home has forgotten whether it committed, and its backups may have the subject or alias. The directory
+ * keeps the rows that name such a home, or the name could be given out again. If the home never committed, the entry
+ * is that of a subject that was never written, and the cluster check removes the index row. */
+static void abort_pieces(struct round *round, const struct txn_record *record)
+{
+	struct unpacker parts;
+	struct txn_part part;
+
+	batch_add(round->driver, &round->batch, (struct txn_item){ .id = record->id }, round->time);
+	LIST_EACH_SAFE(link, &record->pieces)
+	{
+		const struct txn_piece *piece = LIST_ENTRY(link, struct txn_piece, link);
+
+		for (unpack_init(&parts, piece->command.value); txn_part_next(&parts, &part);) {
+			const uint64_t home = home_named_by(piece, &part);
+
+			if (home != 0 && round->is_awaited(round->arg, home))
+				keep_row(round, &part);
+		}
+	}
+}
+
 static void report_stuck(const struct round *round, const struct txn_record *record)
 {
 	struct intents *intents = replica_intents(round->driver);
@@ -325,7 +387,7 @@ static void recover(struct round *round, struct txn_record *record)
 	if (decision == TXN_DECIDE_COMMIT)
 		commit_pieces(round, record, version);
 	else
-		batch_add(round->driver, &round->batch, (struct txn_item){ .id = record->id }, round->time);
+		abort_pieces(round, record);
 }
 
 /* Further pieces extend a transaction's time up to a limit, and a reader's not at all. */
@@ -399,8 +461,8 @@ static void collect_records(struct round *round)
 	batch_flush(round->driver, &round->batch, round->time);
 }
 
-uint64_t driver_txn_maintain(
-	struct driver *driver, struct node_time time, txn_ask_fn *ask, void *arg, struct txn_recovered *recovered)
+uint64_t driver_txn_maintain(struct driver *driver, struct node_time time, txn_ask_fn *ask, txn_awaited_fn *is_awaited,
+	void *arg, struct txn_recovered *recovered)
 {
 	if (!driver_is_raft_leader(driver) || !driver_has_txn_records(driver))
 		return UINT64_MAX;
@@ -409,6 +471,7 @@ uint64_t driver_txn_maintain(
 	struct round round = { .driver = driver,
 		.time = time,
 		.ask = ask,
+		.is_awaited = is_awaited,
 		.arg = arg,
 		.recovered = recovered,
 		.may_propose = replica_intents(driver)->maintaining == 0 };

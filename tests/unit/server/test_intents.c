@@ -7,10 +7,12 @@
 #include "server/replica/txn/intents.h"
 #include "server/replica/watch/changes.h"
 #include "tests/unit/server/txn_parts.h"
+#include "wire/alias.h"
 #include "wire/hold.h"
+#include "wire/subject.h"
 
 #define MARKER "s/\xffm\1\1\1\1\1\1\1\1\2\2\2\2\2\2\2\2"
-enum { PEER = SHARD_GROUP + 1, SECOND_US = 1000000 };
+enum { PEER = SHARD_GROUP + 1, LOST_HOME = 71, OTHER_HOME, SECOND_US = 1000000 };
 
 static struct cluster cluster;
 static uint64_t sequence;
@@ -155,6 +157,12 @@ static void note_question(void *arg, uint64_t shard, uint8_t kind, const struct 
 	asked->at[asked->count++].item = *item;
 }
 
+static bool is_awaited(void *arg, uint64_t policy)
+{
+	(void)arg;
+	return policy == LOST_HOME;
+}
+
 /* Lets time pass, with the leader doing what its node would have it do. */
 static void maintain_for(uint64_t ms)
 {
@@ -162,7 +170,7 @@ static void maintain_for(uint64_t ms)
 		const uint64_t node = leader();
 		struct asked asked = { 0 };
 
-		(void)driver_txn_maintain(driver_at(node), cluster.time, note_question, &asked, &recovered);
+		(void)driver_txn_maintain(driver_at(node), cluster.time, note_question, is_awaited, &asked, &recovered);
 		for (unsigned i = 0; i < asked.count; i++) {
 			struct txn_item answer = { asked.at[i].item.id, peer.version, peer.state };
 
@@ -710,6 +718,46 @@ static void test_recovery_aborts_only_after_a_prevent(void **state)
 	assert_int_equal(recovered.aborted, 1);
 }
 
+#define DIRECTORY_ROW(type) "s/\xff" type "\1\1\1\1\1\1\1\1\2\2\2\2\2\2\2\2"
+
+/* C8. The home answers as one that has no record. */
+static void abort_sign_up(uint64_t home)
+{
+	static const uint8_t sealed[ALIAS_TAG_SIZE + ALIAS_PADDING];
+	uint8_t entry[SUBJECT_ENTRY_SIZE], alias[ALIAS_ENTRY_SIZE_MAX];
+	struct txn_step step = attempt(home);
+	struct txn_part puts[] = { putting(DIRECTORY_ROW("d"), ""), putting(DIRECTORY_ROW("a"), "") };
+
+	puts[0].value = subject_entry_encode(&(struct subject_entry){ .generation = 1, .home = home }, entry);
+	puts[1].value = alias_entry_encode(
+		&(struct alias_entry){ .subject = 1, .home = home, .sealed = bytes_of(sealed, sizeof(sealed)) }, alias);
+	for (; step.piece < 2; step.piece++) {
+		struct command parts =
+			TXN((struct txn_part){ .kind = TXN_EXPECT, .key = puts[step.piece].key }, puts[step.piece]);
+
+		parts.guard.kind = GUARD_ENTRIES;
+		assert_int_equal(status_of(piece_of(step, 2, parts)), STATUS_OK);
+	}
+	peer.state = TXN_ABORTED;
+	maintain_for(TXN_RECOVER_MS + 500);
+	assert_int_equal(counts().pieces, 0);
+}
+
+static void test_a_directory_keeps_the_sign_ups_of_a_lost_home(void **state)
+{
+	const char *rows[] = { DIRECTORY_ROW("d"), DIRECTORY_ROW("a") };
+	char value[ALIAS_ENTRY_SIZE_MAX];
+
+	(void)state;
+	abort_sign_up(OTHER_HOME);
+	for (unsigned i = 0; i < 2; i++)
+		assert_int_equal(read_at(&cluster, leader(), rows[i], value, sizeof(value)), 0);
+	abort_sign_up(LOST_HOME);
+	for (unsigned i = 0; i < 2; i++)
+		assert_int_not_equal(read_at(&cluster, leader(), rows[i], value, sizeof(value)), 0);
+	assert_converged(&cluster, SLOT_SHARD);
+}
+
 static void test_a_false_commit_elsewhere_locks_nothing_for_ever(void **state)
 {
 	(void)state;
@@ -1241,6 +1289,7 @@ int main(void)
 		TEST(test_recovery_commits_what_is_prepared_everywhere),
 		TEST(test_a_dead_client_blocks_its_keys_for_under_5_s),
 		TEST(test_recovery_aborts_only_after_a_prevent),
+		TEST(test_a_directory_keeps_the_sign_ups_of_a_lost_home),
 		TEST(test_a_slow_transaction_is_kept_only_while_pieces_arrive),
 		TEST(test_answers_from_before_the_last_piece_prevent_nothing),
 		TEST(test_a_trickle_of_pieces_does_not_hold_locks_for_ever),
