@@ -24,7 +24,7 @@ struct restore_alias {
 
 uint64_t restore_judged_ticket(const struct restore_batch *batch)
 {
-	return batch->alias != NULL ? batch->alias->text_ticket : batch->ticket;
+	return batch->alias != NULL && batch->alias->stage != WRITING_TEXT ? batch->alias->text_ticket : batch->ticket;
 }
 
 /* The call goes to the subject's home if `directory` is 0. */
