@@ -78,7 +78,7 @@ FUZZ_SOURCES_exclusions := tests/fuzz/fuzz_exclusions.c storage/backup/exclusion
 FUZZ_LIBS_exclusions    := $(LIBS_base)
 FUZZERS += txn_document
 FUZZ_SOURCES_txn_document := tests/fuzz/fuzz_txn_document.c client/view/txn_document.c wire/command_add.c wire/txn.c \
-	wire/txn_range.c $(FUZZ_BASE)
+	client/txn/scan_request.c wire/txn_range.c $(FUZZ_BASE)
 FUZZ_LIBS_txn_document    := $(LIBS_view) $(LIBS_base)
 FUZZERS += fields
 FUZZ_SOURCES_fields := tests/fuzz/fuzz_fields.c client/session.c server/redis/glob.c wire/certificate.c wire/pem.c \

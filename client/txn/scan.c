@@ -6,7 +6,6 @@
 
 #include "base/array.h"
 #include "base/buffer.h"
-#include "base/codec.h"
 #include "base/number.h"
 #include "client/client_internal.h"
 #include "client/scan/listing.h"
@@ -83,47 +82,12 @@ static bool append_part(struct packer *parts, const struct txn_part *part)
 	return true;
 }
 
-/* --- the request, for a snapshot ---------------------------------------------------------------------------- */
-
-struct scan_request {
-	uint32_t limit, flags; /* As in dom_range. */
-	struct bytes start, end;
-};
-
-static void request_codec(struct codec codec, struct scan_request *request)
-{
-	codec_u32(codec, &request->limit);
-	codec_u32(codec, &request->flags);
-	codec_bytes(codec, &request->start, TXN_RANGE_BOUND_MAX);
-	codec_bytes(codec, &request->end, TXN_RANGE_BOUND_MAX);
-}
-
 static bool add_request(struct txn_scan *scan, const struct txn_range *wanted, const dom_range *range)
 {
-	struct scan_request request = { range->limit, range->flags, wanted->start, wanted->end };
-	uint8_t value[4 + TXN_RANGE_VALUE_MAX];
-	struct packer packer;
+	uint8_t value[TXN_SCAN_REQUEST_MAX];
+	const struct txn_part part = txn_scan_request_part(wanted, range, value);
 
-	pack_init(&packer, value, sizeof(value));
-	request_codec(codec_writer(&packer), &request);
-	return append_part(&scan->conditions,
-		&(struct txn_part){ .kind = TXN_SCAN_REQUEST, .key = wanted->prefix, .value = pack_result(&packer) });
-}
-
-bool txn_scan_request_of(const struct txn_part *part, dom_range *range)
-{
-	struct scan_request request = { 0 };
-	struct unpacker unpacker;
-
-	unpack_init(&unpacker, part->value);
-	request_codec(codec_reader(&unpacker), &request);
-	*range = (dom_range){ .size = sizeof(*range),
-		.prefix = { part->key.data, part->key.size },
-		.start = { request.start.data, request.start.size },
-		.end = { request.end.data, request.end.size },
-		.limit = request.limit,
-		.flags = request.flags };
-	return part->kind == TXN_SCAN_REQUEST && unpack_end(&unpacker);
+	return append_part(&scan->conditions, &part);
 }
 
 /* --- one page ----------------------------------------------------------------------------------------------- */

@@ -1,6 +1,8 @@
-/* Transaction and read documents: whatever is accepted is within the limits, and a refusal says why. */
+/* Transaction and read documents: whatever is accepted is within the limits, and a refusal says why. Also
+ * the scan requests in a transaction's conditions. */
 #include <assert.h>
 
+#include "client/txn/scan.h"
 #include "client/view/txn_document.h"
 #include "wire/command_add.h"
 #include "wire/txn_range.h"
@@ -33,11 +35,27 @@ static void check(enum status status, struct txn_document *document, size_t size
 	txn_document_free(document);
 }
 
+static void check_scan_request(struct bytes input)
+{
+	const struct txn_part part = { .kind = TXN_SCAN_REQUEST, .key = bytes_text("k/"), .value = input };
+	uint8_t value[TXN_SCAN_REQUEST_MAX];
+	dom_range range;
+
+	if (!txn_scan_request_of(&part, &range))
+		return;
+	const struct txn_range wanted = { .prefix = part.key,
+		.start = bytes_of(range.start.data, range.start.size),
+		.end = bytes_of(range.end.data, range.end.size) };
+	assert(wanted.start.size <= TXN_RANGE_BOUND_MAX && wanted.end.size <= TXN_RANGE_BOUND_MAX);
+	assert(bytes_equal(txn_scan_request_part(&wanted, &range, value).value, input));
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
 	struct txn_document document;
 
 	check(txn_document_parse(bytes_of(data, size), &document), &document, size);
 	check(txn_document_parse_read(bytes_of(data, size), &document), &document, size);
+	check_scan_request(bytes_of(data, size));
 	return 0;
 }
