@@ -27,7 +27,8 @@ struct pending_subject {
 	bool confirmed;	   /* Writes: a ReadIndex round has ended since the request arrived or its guard last failed. */
 	bool admitted : 1; /* Reads: the marker was as expected before the rows were read. */
 	bool loading : 1;  /* Watches: the marker is being loaded. */
-	bool loaded;	   /* The request is resuming from marker_load(), so its read of the marker may block. */
+	bool locks_only : 1; /* Writes: a reader's PREPARE or LOCK. It claims no marker. */
+	bool loaded;	     /* The request is resuming from marker_load(), so its read of the marker may block. */
 };
 PRIVATE_PART(pending_subject, struct pending_subject, struct pending, subject)
 

@@ -64,7 +64,8 @@ static void propose_guarded(
 						 : row->marker.keep_until_us };
 
 		guard->deadline_us = expected->claim_until_us;
-		guard->claim = subject_marker_encode(&marker, claim);
+		if (!pending_subject(pending)->locks_only)
+			guard->claim = subject_marker_encode(&marker, claim);
 	}
 	if (pending_subject(pending)->concern == CONCERN_NONE || !hold_takes_over(node, hosted, pending, command, row))
 		propose(node, hosted, token, command);
@@ -370,14 +371,15 @@ static const struct pending_type guarded_type = {
 	.kind = PENDING_WRITE, .proposed = guarded_proposed, .readable = guarded_readable
 };
 
-/* A claim creates the marker, and a home trusts only its writers with that. While the home is awaited, a subject
- * without a marker may have keys in its backups, so only a restore or an erasure may claim it. */
+/* A claim creates the marker, and a home trusts only its writers with that. A reader's step passes the same tests, but
+ * writes no marker. While the home is awaited, a subject without a marker may have keys in its backups, so only a
+ * restore or an erasure may claim it. */
 static bool allows_claim(const struct node *node, const struct client_write *write)
 {
 	const struct message_request *ask = write->ask;
 	const bool erases = ask->operation == OPERATION_SUBJECT_JOB && ask->version == 0;
 
-	return !write->request->as_reader &&
+	return (!write->request->as_reader || pending_subject(write->pending)->locks_only) &&
 	       (erases || ask->restore_version != 0 ||
 		       !policy_is_awaited(node_map_in_force(node), write->hosted->policy));
 }
@@ -391,6 +393,8 @@ static void write_subject(struct node *node, struct client_write *write, const s
 	write->pending->type = &guarded_type;
 	*expected = write->ask->subject;
 	pending_subject(write->pending)->concern = (uint8_t)hold_concern_of(write->ask);
+	pending_subject(write->pending)->locks_only =
+		write->request->as_reader && write->ask->txn_step.size > 0 && write->ask->restore_version == 0;
 	if (!allows_claim(node, write))
 		expected->claim_until_us = 0;
 	guarded.guard.kind = GUARD_CLIENT;

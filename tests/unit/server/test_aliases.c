@@ -403,32 +403,54 @@ static void test_a_refused_write_creates_no_subject(void **state)
 	assert_no_trace("seg/n2");
 }
 
-/* C8 */
-static void test_a_creating_piece_claims_only_if_it_is_prepared(void **state)
+/* Prepares a transaction of one piece, which may claim the marker of its key's subject. */
+static enum status prepare_in_west(struct txn_part part, uint64_t id, bool creates_subject)
 {
-	const struct txn_part stale = { .kind = TXN_EXPECT, .key = bytes_text("seg/c8"), .version = 1 };
-	const struct map_shard *shard = shard_of("west", stale.key);
+	const struct map_shard *shard = shard_of("west", part.key);
 	uint8_t list[TXN_PARTICIPANT_SIZE], encoded[TXN_STEP_SIZE_MAX];
-	struct txn_step step = {
-		.kind = TXN_STEP_PREPARE, .id = { 8, 8 }, .start_us = clock_wall_us(), .creates_subject = true
-	};
+	struct txn_step step = { .kind = TXN_STEP_PREPARE,
+		.id = { id, id },
+		.start_us = clock_wall_us(),
+		.creates_subject = creates_subject };
 	struct packer packer;
 
-	(void)state;
 	pack_init(&packer, list, sizeof(list));
 	txn_participant_pack(&(struct txn_participant){ .shard = shard->id, .pieces = 1 }, &packer);
 	step.list = pack_result(&packer);
 	pack_init(&packer, encoded, sizeof(encoded));
 	txn_step_encode(&step, &packer);
 	const struct message_request ask = { .operation = OPERATION_TXN,
-		.client = 8,
+		.client = id,
 		.sequence = 1,
-		.subject = { .id = 8, .generation = 1, .claim_until_us = step.start_us + SUBJECT_CLAIM_US },
-		.value = TXN(stale).value,
+		.subject = { .id = id, .generation = 1, .claim_until_us = step.start_us + SUBJECT_CLAIM_US },
+		.value = TXN(part).value,
 		.txn_step = pack_result(&packer) };
 
-	assert_int_equal(direct_call(shard, ask)->status, STATUS_CONFLICT);
+	return direct_call(shard, ask)->status;
+}
+
+/* C8 */
+static void test_a_creating_piece_claims_only_if_it_is_prepared(void **state)
+{
+	(void)state;
+	assert_int_equal(prepare_in_west(expecting("seg/c8", 1), 8, true), STATUS_CONFLICT);
 	assert_no_trace("seg/c8");
+}
+
+/* It leaves the home closed to this place's writes, so no later test may write there. */
+static void test_a_reader_locks_a_subject_without_a_marker(void **state)
+{
+	struct policy west = *map_policy_by_name(map(), "west");
+	const struct change change = { .kind = CHANGE_APPLY, .policies = &west, .policy_count = 1 };
+	const uint64_t epoch = map()->epoch;
+
+	(void)state;
+	west.write_from.count = 1;
+	assert_true(selector_parse("us", west.write_from.at, NULL));
+	assert_int_equal(outcome(client_change(admin, &change, 5000)), DOM_OK);
+	UNTIL(node_map_in_force(server->node)->epoch > epoch);
+	assert_int_equal(prepare_in_west(expecting("seg/r9", 0), 9, false), STATUS_OK);
+	assert_no_trace("seg/r9");
 }
 
 static struct {
@@ -776,6 +798,7 @@ int main(void)
 		cmocka_unit_test(test_a_move_makes_its_destination_refuse_maps_from_before_a_recovery),
 		cmocka_unit_test(test_a_list_is_complete_and_sorted),
 		cmocka_unit_test(test_aliases_work_with_many_bindings),
+		cmocka_unit_test(test_a_reader_locks_a_subject_without_a_marker),
 		cmocka_unit_test(test_lookups_obey_the_rate_limit),
 	};
 
