@@ -216,8 +216,9 @@ static void check_backup_place(
 	const struct interval excluded =
 		excluded_time(sources, policy, place, written_us != 0 ? written_us : oldest_us);
 	const bool none_left = json_is_integer(json_object_get(row, "kept")) && oldest_us == 0;
-	/* Retention may have kept them for this long after the last was written. */
-	const uint64_t gone_us = excluded.from_us + field_u64(row, "keep_s") * SECOND_US;
+	/* Retention may have kept them for this long after the last was written. Without it, that is unknown. */
+	const uint64_t keep_s = field_u64(row, "keep_s");
+	const uint64_t gone_us = keep_s != 0 ? excluded.from_us + keep_s * SECOND_US : UINT64_MAX;
 
 	if (excluded.until_us == 0)
 		return;
