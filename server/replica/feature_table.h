@@ -154,11 +154,11 @@ HOOKS(on_row_written, void, (struct driver *, struct change_record *, const stru
 HOOKS(on_row_expiring, void, (struct driver *, struct change_record *, struct bytes key),
 	feed_capture_expiry);
 HOOKS(on_row_deleted, void, (struct driver *, struct change_record *, const struct row_change *),
-	deletion_stamps_note, expire_row_replaced, markers_row_changed, sweeps_row_deleted, uploads_row_deleted,
+	deletion_stamps_note, expire_row_deleted, markers_row_changed, sweeps_row_deleted, uploads_row_deleted,
 	feed_capture_row, holds_row_changed, absences_row_deleted);
 /* A sweep has deleted the row, and calls none of the hooks above. */
 HOOKS(on_row_swept, void, (struct driver *, struct change_record *, struct bytes key),
-	absences_note_deletion);
+	absences_note_deletion, expire_note_deletion);
 /* Each gets the finished record of every entry, whatever its outcome, and may add rows to its batch. */
 HOOKS(change_consumers, enum status, (struct driver *, const struct change_record *),
 	archive_consume, obsolete_consume, effects_consume, feed_capture_consume, records_consume, absences_consume);

@@ -51,6 +51,7 @@ void engine_batch_clear(struct engine_batch *batch)
 	batch->bulk = NULL;
 	batch->size = 0;
 	batch->deleted = 0;
+	batch->deletes_ends = false;
 	batch->lacks = false;
 }
 
@@ -117,6 +118,7 @@ void engine_batch_delete(struct engine_batch *batch, enum engine_space space, st
 		engine_bulk_add(batch, space, key, NULL);
 	else
 		add_row(batch, space, key, NULL);
+	batch->deletes_ends |= space == ENGINE_SPACE_ENDS;
 	if (space == ENGINE_SPACE_KEYS &&
 		!key_is_feed_row(key)) /* Else a feed would compact its shards all the time. */
 		engine_batch_frees(batch, TOMBSTONE_WEIGHT);

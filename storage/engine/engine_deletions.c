@@ -35,28 +35,32 @@ void engine_deletions_add(struct engine *engine, uint64_t bytes)
 		engine->reclaim_due = worth_compacting(engine);
 }
 
-static void note_deletion(void *ranges, const char *key, size_t size)
+static void note_deletion(void *arg, const char *key, size_t size)
 {
-	if (key[0] == ENGINE_SPACE_KEYS && !key_is_feed_row(bytes_of(key + 1, size - 1)))
-		key_ranges_add_key(ranges, bytes_of(key, size));
+	struct engine_tombstones *tombstones = arg;
+
+	if (key[0] == ENGINE_SPACE_ENDS)
+		key_range_widen_to_key(&tombstones->recent_ends, bytes_of(key, size));
+	else if (key[0] == ENGINE_SPACE_KEYS && !key_is_feed_row(bytes_of(key + 1, size - 1)))
+		key_ranges_add_key(&tombstones->recent, bytes_of(key, size));
 }
 
-static void skip_put(void *ranges, const char *key, size_t size, const char *value, size_t value_size)
+static void skip_put(void *arg, const char *key, size_t size, const char *value, size_t value_size)
 {
-	(void)ranges, (void)key, (void)size, (void)value, (void)value_size;
+	(void)arg, (void)key, (void)size, (void)value, (void)value_size;
 }
 
 void engine_deletions_note(struct engine *engine, const struct engine_batch *batch)
 {
-	if (batch->deleted == 0)
+	if (batch->deleted == 0 && !batch->deletes_ends)
 		return;
 	if (batch->bulk)
-		rocksdb_writebatch_iterate(batch->bulk, &engine->tombstones.recent, skip_put, note_deletion);
+		rocksdb_writebatch_iterate(batch->bulk, &engine->tombstones, skip_put, note_deletion);
 	for (const struct list *link = batch->rows.next; link != &batch->rows; link = link->next) {
 		const struct row *row = LIST_ENTRY(link, struct row, link);
 
 		if (!row->value)
-			note_deletion(&engine->tombstones.recent, (const char *)row->key, row->key_size);
+			note_deletion(&engine->tombstones, (const char *)row->key, row->key_size);
 	}
 }
 
@@ -68,6 +72,8 @@ void engine_deletions_take(struct engine *engine)
 	for (unsigned i = 0; i < tombstones->recent.count; i++)
 		key_ranges_add(&tombstones->taken, &tombstones->recent.at[i]);
 	tombstones->recent.count = 0;
+	key_range_widen(&tombstones->taken_ends, &tombstones->recent_ends);
+	tombstones->recent_ends = (struct key_range){ 0 };
 }
 
 bool engine_compact_deleted_is_cheaper(struct engine *engine)
@@ -90,6 +96,7 @@ void engine_deletions_compacted(struct engine *engine)
 {
 	engine->tombstones.complete = true;
 	engine->tombstones.taken.count = 0;
+	engine->tombstones.taken_ends = (struct key_range){ 0 };
 	engine->deleted -= engine->deleted_at_begin;
 	engine->reclaim_due = worth_compacting(engine);
 }

@@ -12,7 +12,7 @@ struct engine;
 bool engine_has_deletions(const struct engine *engine);
 
 /* Takes the place of engine_compact_run(), and erases the same except for overwritten values of keys that were not
- * deleted. It reads and rewrites only the tables around the deleted keys, the ENDS, the feeds' rows and the MARKS. */
+ * deleted. It reads and rewrites only the tables around deleted KEYS and ENDS, the feeds' rows and the MARKS. */
 enum status engine_compact_deleted_run(struct engine *engine) MUST;
 /* False if the engine is small, or was opened after its last compaction and so does not know what was deleted. */
 bool engine_compact_deleted_is_cheaper(struct engine *engine);

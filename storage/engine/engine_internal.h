@@ -113,6 +113,8 @@ struct engine_tombstones {
 	bool complete;		  /* False after an open, until a compaction has covered all rows. */
 	struct key_ranges recent; /* Deleted since the last compaction began; the writer's. */
 	struct key_ranges taken;  /* Deleted before that, and not compacted yet. Constant during a compaction. */
+
+	struct key_range recent_ends, taken_ends; /* The same for rows of the ENDS. Zeros if there are none. */
 };
 
 struct engine_levels {
@@ -172,7 +174,8 @@ struct engine {
 struct engine_batch {
 	struct list rows; /* in the order of their writing */
 	size_t size;
-	uint64_t deleted;     /* Estimated bytes that it frees. */
+	uint64_t deleted; /* Estimated bytes that it frees. */
+	bool deletes_ends;
 	bool lacks;	      /* one found no memory */
 	uint64_t chunk_bytes; /* Of large values, in `bulk`. */
 

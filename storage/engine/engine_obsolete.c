@@ -225,11 +225,10 @@ static uint64_t bytes_between(struct engine *engine, const struct key_bound *fir
 	return bytes;
 }
 
-/* Rows of the ENDS, the feeds and the MARKS repeat keys and values, and their deletions are not noted. */
+/* Rows of the feeds and the MARKS repeat keys and values, and their deletions are not noted. */
 static void list_ranges(struct engine *engine, struct key_ranges *ranges)
 {
 	static const struct key_range always[] = {
-		{ { 1, { ENGINE_SPACE_ENDS } }, { 1, { ENGINE_SPACE_ENDS + 1 } } },
 		{ { 1 + FEED_MAGIC_SIZE, "k" FEED_KEY_MAGIC }, { 1 + FEED_MAGIC_SIZE, "k" FEED_KEY_END } },
 		{ { 2, { ENGINE_SPACE_MARKS, 1 } }, RECORDS_FIRST },
 		{ RECORDS_END, { 1, { ENGINE_SPACE_MARKS + 1 } } },
@@ -242,6 +241,8 @@ static void list_ranges(struct engine *engine, struct key_ranges *ranges)
 			key_ranges_join(ranges, i - 1);
 	for (size_t i = 0; i < sizeof(always) / sizeof(*always); i++)
 		key_ranges_add(ranges, &always[i]);
+	if (engine->tombstones.taken_ends.end.size != 0)
+		key_ranges_add(ranges, &engine->tombstones.taken_ends);
 }
 
 static void select_range(struct pass *pass, const struct key_range *range, struct bound *first, struct bound *end)

@@ -70,10 +70,7 @@ void key_ranges_add(struct key_ranges *ranges, const struct key_range *range)
 		memmove(at + 1, at, (ranges->count++ - index) * sizeof(*at));
 		*at = *range;
 	} else {
-		if (precedes(&range->first, &at->first))
-			at->first = range->first;
-		if (precedes(&at->end, &range->end))
-			at->end = range->end;
+		key_range_widen(at, range);
 		while (index + 1 < ranges->count && !precedes(&at->end, &at[1].first))
 			key_ranges_join(ranges, index);
 	}
@@ -82,7 +79,7 @@ void key_ranges_add(struct key_ranges *ranges, const struct key_range *range)
 }
 
 /* A long key stands for all keys that begin like it. */
-void key_ranges_add_key(struct key_ranges *ranges, struct bytes key)
+static struct key_range range_of_key(struct bytes key)
 {
 	struct key_range range = { .first.size = key.size < KEY_BOUND_MAX ? (uint8_t)key.size : KEY_BOUND_MAX };
 
@@ -97,5 +94,27 @@ void key_ranges_add_key(struct key_ranges *ranges, struct bytes key)
 			range.end.size--;
 		range.end.key[range.end.size - 1]++;
 	}
+	return range;
+}
+
+void key_ranges_add_key(struct key_ranges *ranges, struct bytes key)
+{
+	const struct key_range range = range_of_key(key);
+
 	key_ranges_add(ranges, &range);
+}
+
+void key_range_widen(struct key_range *range, const struct key_range *other)
+{
+	if (range->end.size == 0 || (other->end.size != 0 && precedes(&other->first, &range->first)))
+		range->first = other->first;
+	if (precedes(&range->end, &other->end))
+		range->end = other->end;
+}
+
+void key_range_widen_to_key(struct key_range *range, struct bytes key)
+{
+	const struct key_range other = range_of_key(key);
+
+	key_range_widen(range, &other);
 }

@@ -32,4 +32,8 @@ void key_ranges_add(struct key_ranges *ranges, const struct key_range *range);
 /* Joins the range at `index` with the next, which adds the keys between them. */
 void key_ranges_join(struct key_ranges *ranges, unsigned index);
 
+/* These extend one range to cover more. A range of zeros is empty. */
+void key_range_widen(struct key_range *range, const struct key_range *other);
+void key_range_widen_to_key(struct key_range *range, struct bytes key);
+
 #endif

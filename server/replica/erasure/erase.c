@@ -178,7 +178,8 @@ static bool sweep(struct driver *driver, struct node_time time)
 	struct erasing *erase = replica_erasure(driver);
 	if (erase->swept)
 		return true;
-	enum status status = expire_sweep(driver, &erase->page, page_read, &erase->after, &erase->swept);
+	enum status status =
+		expire_sweep(driver, erase->only_deleted, &erase->page, page_read, &erase->after, &erase->swept);
 	if (status == STATUS_NO_SPACE) /* of a flush: the engine is brought back first */
 		driver_reopen_engine(driver);
 	else if (status != STATUS_OK && status != STATUS_NO_MEMORY && status != STATUS_BUSY)

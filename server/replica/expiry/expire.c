@@ -54,6 +54,10 @@ struct expiring {
 
 	uint64_t deferred_us; /* The first row that was passed over because its key is incoming; 0: none. */
 	uint64_t deferred_ns; /* When to go back to it. */
+
+	/* A key that is absent has rows in the index only if it is in one of these. */
+	struct expiry_filter deleted;  /* Since the last sweep began. */
+	struct expiry_filter sweeping; /* Before that, unless the sweep has ended. */
 };
 
 /* --- rows of the ENDS --------------------------------------------------------------------------------- */
@@ -149,6 +153,18 @@ void expire_row_replaced(struct driver *driver, struct change_record *change, co
 	(void)driver;
 	if (row->was != NULL)
 		expire_forget(change->batch, row->key, *row->was);
+}
+
+void expire_note_deletion(struct driver *driver, struct change_record *change, struct bytes key)
+{
+	(void)change;
+	expiry_filter_add(&replica_expiry(driver)->deleted, key);
+}
+
+void expire_row_deleted(struct driver *driver, struct change_record *change, const struct row_change *row)
+{
+	expire_row_replaced(driver, change, row);
+	expire_note_deletion(driver, change, row->key);
 }
 
 /* Also behind a fence: nobody reads there, and a copy expires on its own. */
@@ -327,7 +343,7 @@ static enum status page_start(struct driver *driver, struct node_time time)
 	}
 	ends_key(&from, expiring->next_us, bytes_of(NULL, 0)); /* what was deleted before costs nothing */
 	enum status status =
-		expiry_page_start(driver, bytes_of(from.data, from.size), time.wall_us, NULL, &expiring->page);
+		expiry_page_start(driver, bytes_of(from.data, from.size), time.wall_us, NULL, NULL, &expiring->page);
 	if (status == STATUS_OK) {
 		expiring->page_from_us = expiring->next_us;
 		expiring->next_us = UINT64_MAX;
@@ -439,6 +455,7 @@ static enum status expire_load(struct driver *driver)
 	struct bytes row, value, key;
 	uint64_t when_us;
 	expiry_page_release(&replica_expiry(driver)->page);
+	expiry_filter_add_all(&replica_expiry(driver)->deleted);
 	enum status status =
 		engine_iter_open(driver_engine(driver), ENGINE_SPACE_ENDS, bytes_of(NULL, 0), bytes_of(NULL, 0), &iter);
 	if (status == STATUS_OK)
@@ -476,11 +493,22 @@ static enum status sweep_page(struct driver *driver, const struct expiry_page *p
 	return status;
 }
 
-enum status expire_sweep(
-	struct driver *driver, struct expiry_page **page, expiry_page_fn *read, struct buffer **after, bool *ended)
+static void sweep_begin(struct expiring *expiring, bool only_deleted)
 {
+	for (size_t i = 0; i < EXPIRY_FILTER_BITS / 64; i++)
+		expiring->sweeping.words[i] |= only_deleted ? expiring->deleted.words[i] : UINT64_MAX;
+	expiring->deleted = (struct expiry_filter){ 0 };
+}
+
+enum status expire_sweep(struct driver *driver, bool only_deleted, struct expiry_page **page, expiry_page_fn *read,
+	struct buffer **after, bool *ended)
+{
+	struct expiring *expiring = replica_expiry(driver);
+	if (!*page && !*after)
+		sweep_begin(expiring, only_deleted);
 	enum status status =
-		*page ? STATUS_OK : expiry_page_start(driver, buffer_bytes(*after), UINT64_MAX, read, page);
+		*page ? STATUS_OK
+		      : expiry_page_start(driver, buffer_bytes(*after), UINT64_MAX, &expiring->sweeping, read, page);
 	if (status != STATUS_OK)
 		return status;
 	const struct row_reader *reader = &(*page)->reader;
@@ -494,8 +522,10 @@ enum status expire_sweep(
 	}
 	expiry_page_release(page);
 	/* An older page may name erased keys, and cleaning its rows would write them to disk again as tombstones. */
-	if (*ended)
-		page_end(replica_expiry(driver), replica_expiry(driver)->page_from_us);
+	if (*ended) {
+		page_end(expiring, expiring->page_from_us);
+		expiring->sweeping = (struct expiry_filter){ 0 };
+	}
 	return status;
 }
 

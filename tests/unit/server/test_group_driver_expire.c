@@ -570,6 +570,48 @@ static void test_an_erasure_takes_what_means_nothing(void **state)
 	}
 }
 
+static void erase_leaves_rows(void (*erase)(struct driver *, uint64_t), unsigned rows)
+{
+	assert_converged(&cluster, SLOT_SHARD);
+	for (uint64_t node = 1; node <= 3; node++)
+		erase(driver_at(node), driver_applied(driver_at(node)));
+	cluster_run(&cluster, 3000);
+	for (uint64_t node = 1; node <= 3; node++) {
+		assert_true(driver_erased(driver_at(node)));
+		assert_int_equal(rows_of(node, ENGINE_SPACE_ENDS), rows);
+	}
+}
+
+static void leave_stale_row(const char *key)
+{
+	struct command mortal = living(key, "v", 3600000), eternal = put(key, "v");
+
+	commit(&cluster, &mortal);
+	commit(&cluster, &eternal);
+}
+
+static void delete_key(const char *key)
+{
+	commit(&cluster, &(struct command){ .kind = COMMAND_DELETE, .key = bytes_text(key) });
+}
+
+/* The stale row of a key that is still there shows that the key was not looked up. */
+static void test_an_erasure_on_demand_looks_up_only_deleted_keys(void **state)
+{
+	(void)state;
+	leave_stale_row("first");
+	erase_leaves_rows(driver_erase_deleted, 0); /* What was deleted before the replica opened is unknown. */
+	leave_stale_row("now");
+	leave_stale_row("later");
+	leave_stale_row("never");
+	delete_key("now");
+	erase_leaves_rows(driver_erase_deleted, 2);
+	delete_key("later");
+	erase_leaves_rows(driver_erase_deleted, 1);
+	delete_key("absent");
+	erase_leaves_rows(driver_erase, 0);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -593,6 +635,7 @@ int main(void)
 		TEST(test_the_longest_life_can_go_to_another_shard),
 		TEST(test_a_snapshot_brings_the_ends),
 		TEST(test_an_erasure_takes_what_means_nothing),
+		TEST(test_an_erasure_on_demand_looks_up_only_deleted_keys),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

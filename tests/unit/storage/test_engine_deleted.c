@@ -301,6 +301,23 @@ static void rows_that_repeat_a_key_or_value_go(void **state)
 	}
 }
 
+static void index_rows_go_in_any_order_of_deletion(void **state)
+{
+	static const char *const keys[] = { "5" CANARY, "1" CANARY, "9" CANARY };
+
+	(void)state;
+	write_range(0, SMALL, 1, "");
+	for (size_t i = 0; i < sizeof(keys) / sizeof(*keys); i++) {
+		write_row(ENGINE_SPACE_ENDS, bytes_text(keys[i]), "");
+		flush_to(6);
+	}
+	for (size_t i = 0; i < sizeof(keys) / sizeof(*keys); i++) {
+		write_row(ENGINE_SPACE_ENDS, bytes_text(keys[i]), NULL);
+		flush();
+	}
+	erase();
+}
+
 /* The new value hides the tombstone, so only the engine's notes tell of the deletion. */
 static void a_deleted_value_goes_when_its_key_is_back(void **state)
 {
@@ -463,6 +480,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(small_tables_make_an_erasure_cheaper, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(overwritten_values_wait_for_a_full_compaction, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(rows_that_repeat_a_key_or_value_go, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(index_rows_go_in_any_order_of_deletion, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(a_deleted_value_goes_when_its_key_is_back, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(deletions_before_a_restart_go, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(deletions_are_remembered_until_they_are_gone, set_up, tear_down),
