@@ -1095,6 +1095,29 @@ static void a_shard_notes_deletions_under_erased_names(void **state)
 	assert_true(absent_since("a/w/1", false) > key);
 }
 
+/* BR3: the other shard may have had a key of any name until then. */
+static void keys_from_another_shard_count_as_deletions(void **state)
+{
+	const uint64_t version = driver_version_max(replica_of("near")->driver);
+	const struct command_row row = { .version = version, .key = bytes_text("a/y/2"), .value = bytes_text("v") };
+	uint8_t rows[64];
+	struct packer packer;
+
+	(void)state;
+	begin_poll(ERASE_KEY, "a/y/1", "a/y/1");
+	settle();
+	const uint64_t watched = absent_since("a/y/1", false);
+
+	assert_int_not_equal(watched, 0);
+	pack_init(&packer, rows, sizeof(rows));
+	assert_true(command_row_add(COMMAND_ADOPT, &packer, &row));
+	apply("near",
+		(struct command){
+			.kind = COMMAND_ADOPT, .operation = 40, .version = version, .value = pack_result(&packer) });
+	assert_true(absent_since("a/y/1", false) > watched);
+	apply_part("near", TXN_DELETE, row.key, (struct command){ 0 });
+}
+
 /* --- legal holds --- */
 
 static void a_record_with_a_stale_condition_is_not_added(void **state)
@@ -1259,6 +1282,7 @@ int main(void)
 		cmocka_unit_test_setup(a_deleted_policys_replica_stays_until_its_records_are_handed_over, with_target),
 		cmocka_unit_test_setup(a_pruned_record_leaves_the_index_of_a_later_one, with_target),
 		cmocka_unit_test_setup(a_shard_notes_deletions_under_erased_names, with_target),
+		cmocka_unit_test_setup(keys_from_another_shard_count_as_deletions, with_target),
 		cmocka_unit_test_setup(a_record_is_pruned_only_once_older_backups_are_refused, with_target),
 	};
 	return cmocka_run_group_tests(tests, set_up, tear_down);
