@@ -3,8 +3,7 @@
 
 `make bench-exclusions` runs it in a demo cluster. Requests are those that the bucket gets, and CPU time is that of all
 nodes, while a command runs. Each figure is the mean of eight runs, which include a merge of the exclusions. The
-restore is of one subject, from a full backup that follows the erasures. Exits with 1 if a figure has
-more than doubled once the erased subjects' tombstones have expired. It takes 20 minutes.
+restore is of one subject, from a full backup that follows the erasures. Exits with 1 if one has more than doubled.
 """
 import argparse
 import asyncio
@@ -24,7 +23,7 @@ from report import Report, progress
 from s3_mock import S3Mock
 
 FEW, DELAY_S, GROWTH_MAX, REPEATS, IN_FLIGHT = 100, 0.025, 2, 8, 400
-TOMBSTONE_S = 690  # Until then, a home has an expiring row for each erased subject, which every receipt visits.
+SETTLE_S = 75  # For background work. The erased subjects' tombstones last 11 minutes, so they are still there.
 BATCHES_MAX = 50  # With more, the nodes have not finished merging.
 KEPT = "cust1/kept"
 
@@ -95,19 +94,13 @@ def main() -> int:
         before = measure_all(bucket, scratch)
         progress(f"erasing {many - FEW} subjects")
         asyncio.run(erase(range(FEW, many)))
-        expired = time.monotonic() + TOMBSTONE_S
-        at_once = measure_all(bucket, scratch)
-        progress("waiting for the tombstones to expire")
-        time.sleep(max(0, expired - time.monotonic()))
+        time.sleep(SETTLE_S)
         after = measure_all(bucket, scratch)
     report.heading(f"After {FEW} and after {many} erasures")
     for command, costs in before.items():
         for what, few, more in zip(("requests", "CPU ms"), costs, after[command]):
             report.target(f"{command}: {what}", f"{few:.0f} and {more:.0f}", f"at most {GROWTH_MAX} times",
                           more <= GROWTH_MAX * few)
-    report.heading("Before the tombstones have expired")
-    for command, cost in at_once.items():
-        report.figure(f"{command}: requests, CPU ms", f"{cost.requests:.0f}, {cost.cpu_ms:.0f}")
     return 0 if report.passed else 1
 
 
