@@ -5,7 +5,7 @@
 #include "base/text.h"
 #include "wire/message.h"
 
-enum { FORMAT = 1, FOUND_BIT = 0x80, RETAINED_BIT = 0x40 };
+enum { FORMAT = 1, FOUND_BIT = 0x80, RETAINED_BIT = 0x40, PREFIX_BIT = 0x20 };
 
 static void hold_codec(struct codec codec, struct hold *hold)
 {
@@ -29,13 +29,17 @@ static uint8_t level_of(const struct hold_row *row)
 
 static void progress_codec(struct codec codec, struct deferred_erasure *erasure)
 {
-	uint8_t progress =
-		erasure->stage | (erasure->found ? FOUND_BIT : 0) | (erasure->newest_us != 0 ? RETAINED_BIT : 0);
+	uint8_t progress = erasure->stage | (erasure->found ? FOUND_BIT : 0) |
+			   (erasure->newest_us != 0 ? RETAINED_BIT : 0) | (erasure->prefix_size != 0 ? PREFIX_BIT : 0);
 
 	codec_u8(codec, &progress);
-	CODEC_SET(codec, erasure->stage, progress & (uint8_t) ~(FOUND_BIT | RETAINED_BIT));
+	CODEC_SET(codec, erasure->stage, progress & (uint8_t) ~(FOUND_BIT | RETAINED_BIT | PREFIX_BIT));
 	CODEC_SET(codec, erasure->found, (progress & FOUND_BIT) != 0);
 	CODEC_CHECK(codec, erasure->stage <= DEFERRED_CLEARED);
+	if ((progress & PREFIX_BIT) != 0) {
+		codec_u32(codec, &erasure->prefix_size);
+		CODEC_CHECK(codec, erasure->prefix_size != 0);
+	}
 	if ((progress & RETAINED_BIT) == 0)
 		return;
 	codec_u64(codec, &erasure->oldest_us);
@@ -65,7 +69,8 @@ static void row_codec(struct codec codec, struct hold_row *row)
 		codec_u64(codec, &erasure->requested_us);
 		codec_bytes(codec, &erasure->name, KEY_SIZE_MAX);
 		name_bytes += erasure->name.size;
-		CODEC_CHECK(codec, erasure->name.size > 0 && erasure->requested_us <= LIFE_US_MAX);
+		CODEC_CHECK(codec, erasure->name.size > 0 && erasure->requested_us <= LIFE_US_MAX &&
+					   erasure->prefix_size <= erasure->name.size);
 	}
 	CODEC_CHECK(codec, level == level_of(row) && name_bytes <= DEFERRED_NAMES_MAX);
 }

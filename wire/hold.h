@@ -9,6 +9,9 @@
 #include "base/status.h"
 
 #define HOLDS_NEED_LEVEL "legal holds need feature level 5; run `domctl cluster upgrade finalize`"
+/* Why a subject's erasure is HELD until its home has searched its keys. A current client then asks again. */
+#define HOLD_UNDECIDED_TEXT                                                                                            \
+	"the policy has `retain`, so the erasure is deferred; it runs as soon as the home has found no retained key"
 
 enum {
 	HOLDS_MAX = 16,
@@ -17,7 +20,7 @@ enum {
 	HOLD_SIZE_MAX = 2 * 8 + 1 + 2 * 4 + HOLD_REASON_MAX + HOLD_AUTHOR_MAX,
 	DEFERRED_MAX = 64,
 	DEFERRED_NAMES_MAX = 32 << 10, /* Bytes of all deferred erasures' names. */
-	HOLD_ROW_SIZE_MAX = 4 + HOLDS_MAX * HOLD_SIZE_MAX + DEFERRED_MAX * (2 + 4 * 8 + 4) + DEFERRED_NAMES_MAX,
+	HOLD_ROW_SIZE_MAX = 4 + HOLDS_MAX * HOLD_SIZE_MAX + DEFERRED_MAX * (2 + 4 * 8 + 2 * 4) + DEFERRED_NAMES_MAX,
 	HOLD_EDIT_SIZE_MAX = 2 + HOLD_SIZE_MAX,
 };
 
@@ -49,6 +52,8 @@ struct deferred_erasure {
 	uint64_t oldest_us; /* It rests until a key with this write date is free. */
 	uint64_t newest_us; /* It does not end before one with this write date is. */
 	uint64_t until_us;  /* When that will be, by the rule at the time. Only for display. */
+
+	uint32_t prefix_size; /* Of the prefix whose erasure has met this key, or 0. */
 };
 
 /* A row without holds remains until its erasures have run. */
@@ -82,9 +87,11 @@ enum hold_action { HOLD_PLACE = 1, HOLD_RELEASE, HOLD_DEFER };
 
 /* The value of an OPERATION_HOLD. Its key names the subject, or with HOLD_DEFER what is to be erased. */
 struct hold_edit {
-	uint8_t action;	  /* enum hold_action */
-	uint8_t kind;	  /* HOLD_DEFER: enum deferred_kind. Otherwise 0. */
-	struct hold hold; /* HOLD_RELEASE uses only the ID. For HOLD_PLACE, the node chooses the ID and the author. */
+	uint8_t action; /* enum hold_action */
+	uint8_t kind;	/* HOLD_DEFER: enum deferred_kind. Otherwise 0. */
+	/* HOLD_RELEASE uses only the ID. For HOLD_PLACE, the node chooses the ID and the author. For a key without a
+	 * subject, HOLD_DEFER has the erasure's `prefix_size` as the ID. */
+	struct hold hold;
 };
 
 struct bytes hold_edit_encode(const struct hold_edit *edit, uint8_t out[HOLD_EDIT_SIZE_MAX]);

@@ -198,6 +198,10 @@ static enum status check(struct bytes parts, bool copy, bool large)
 		if (!large && (part.large || (key_is_internal(part.key) && large_row_of(part.key) != LARGE_ROW_ALIAS &&
 						     large_row_of(part.key) != LARGE_ROW_HOLD)))
 			return STATUS_INVALID;
+		/* A restore expects the key that it writes with its version, and must fit all that one put can. */
+		if (part.kind == TXN_PUT && part.version != 0 && sum.expected == 1 && sum.written == 0 &&
+			unpack_end(&unpacker))
+			sum.bytes = 0;
 		if (!txn_sum_add(&sum, &part))
 			return STATUS_TOO_LARGE;
 		adds = adds || part.kind == TXN_ADD;

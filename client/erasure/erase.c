@@ -329,7 +329,8 @@ static void end_deleting(struct dom_call *call, struct erase *erase)
 	}
 	snprintf(message, sizeof(message),
 		"the erasure is deferred: a policy retains %" PRIu64 " key%s, and the cluster erases each when its "
-		"retention has ended; %" PRIu64 " other key%s deleted",
+		"retention has ended; %" PRIu64 " other key%s deleted; a restore can bring those back until you repeat "
+		"the erasure and it succeeds",
 		erase->retained, erase->retained == 1 ? "" : "s", erase->deleted,
 		erase->deleted == 1 ? " was" : "s were");
 	call->refused_by_node = true;
@@ -357,7 +358,8 @@ static void start_deferring_keys(struct dom_call *call, struct erase *erase, uin
 		const dom_call *child = erase->composite.children[slot];
 		const bool held = child->status == DOM_HELD;
 		dom_call *deferral =
-			held ? client_defer_erasure(call->client, public_key(child), false, &options) : NULL;
+			held ? client_defer_key_of_prefix(call->client, public_key(child), call->key.size, &options)
+			     : NULL;
 
 		composite_drop(call, slot);
 		if (held && !composite_adopt(call, slot, deferral))

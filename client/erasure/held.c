@@ -2,7 +2,9 @@
 #include "client/erasure/held.h"
 
 #include <stdlib.h>
+#include <string.h>
 
+#include "base/time_units.h"
 #include "client/composite.h"
 #include "client/erasure/purge.h"
 #include "client/erasure/receipt.h"
@@ -11,12 +13,16 @@
 #include "policy/map/awaited.h"
 #include "policy/map/reach.h"
 #include "policy/map/subject.h"
+#include "wire/hold.h"
+
+enum { REPEAT_MS = 100 };
 
 struct holding {
 	struct composite composite;
 	uint64_t home;
 	bool has_entry; /* The directory names that home. */
 	uint8_t name[KEY_SIZE_MAX];
+	uint64_t repeat_ns; /* When to ask a home with `retain` again. */
 };
 
 uint64_t unplaced_home_named(const struct cluster_map *map, const char *name)
@@ -106,16 +112,57 @@ static uint64_t writable_home(const struct dom_call *call, bool (*is_missing)(co
 	return 0;
 }
 
-/* If the subject is, or may be, in a home that is not restored, the call goes on until the erasure is recorded. */
-static bool continues(struct dom_call *call, enum status status)
+static bool is_undecided(enum status status, const char *message)
 {
-	const bool has_entry = status == STATUS_QUORUM_UNAVAILABLE;
+	return status == STATUS_HELD && strstr(message, HOLD_UNDECIDED_TEXT) != NULL;
+}
+
+/* RT3: the home has noted the erasure, and runs it unless it finds a retained key. Repeating it tells which. If that
+ * fails, the erasure is still noted. */
+static void step_until_decided(struct dom_call *call)
+{
+	struct holding *holding = (struct holding *)call->composite;
+	const dom_call *repeat = holding->composite.children[0];
+	dom_options options = DOM_OPTIONS;
+
+	if (repeat == NULL && client_now() < holding->repeat_ns) {
+		composite_wake_at(call, holding->repeat_ns);
+	} else if (repeat == NULL) {
+		options.timeout_ms = composite_left_ms(call);
+		options.actor = &call->actor;
+		options.written_for = call->written_for != NULL ? call->written_for->text : NULL;
+		(void)!composite_adopt(call, 0,
+			client_erase_subject_in(
+				call->client, (dom_bytes){ call->key.data, call->key.size }, NULL, &options));
+	} else if (!repeat->done) {
+		return;
+	} else if (repeat->status == DOM_OK || repeat->status == DOM_NOT_FOUND) {
+		call->subject->state = DOM_SUBJECT_ERASING;
+		subject_name_policy(call->client, holding->home, call->subject->rows[0].home);
+		call_end(call, STATUS_OK, NULL);
+	} else if (is_undecided((enum status)repeat->status, repeat->message) &&
+		   composite_left_ms(call) > 2 * REPEAT_MS) {
+		composite_drop(call, 0);
+		holding->repeat_ns = client_now() + REPEAT_MS * MS_NS;
+		composite_wake_at(call, holding->repeat_ns);
+	} else {
+		call->refused_by_node = true;
+		call_end(call, STATUS_HELD, repeat->status == DOM_HELD ? repeat->message : HOLD_UNDECIDED_TEXT);
+	}
+}
+
+/* If the subject is, or may be, in a home that is not restored, the call goes on until the erasure is recorded.
+ * In a home with `retain`, it goes on until that has searched the subject's keys. */
+static bool continues(struct dom_call *call, enum status status, const char *why)
+{
+	const bool undecided = is_undecided(status, why);
+	const bool has_entry = status == STATUS_QUORUM_UNAVAILABLE || undecided;
 	const uint64_t home = status == STATUS_NOT_FOUND ? writable_home(call, policy_awaits_nodes)
 			      : has_entry		 ? call->run.operation.target.policy
 							 : 0;
 	const bool is_held = policy_awaits_nodes(router_map(call->client->router), home);
 
-	if (!is_held && (status != STATUS_NOT_FOUND || writable_home(call, policy_is_awaited) == 0))
+	if (!undecided && !is_held && (status != STATUS_NOT_FOUND || writable_home(call, policy_is_awaited) == 0))
 		return false;
 	struct holding *holding = calloc(1, sizeof(*holding));
 
@@ -126,7 +173,7 @@ static bool continues(struct dom_call *call, enum status status)
 	}
 	holding->home = home;
 	holding->has_entry = has_entry;
-	holding->composite.step = is_held ? step : step_in_shards;
+	holding->composite.step = undecided ? step_until_decided : is_held ? step : step_in_shards;
 	holding->composite.deadline_ns = call->run.operation.spec.deadline_ns;
 	holding->composite.wake_ns = UINT64_MAX;
 	call->kind = &call_kind_composite;
@@ -138,7 +185,7 @@ static bool continues(struct dom_call *call, enum status status)
 static void erase_finished(
 	struct run *run, const struct operation_action *action, const struct message_reply *reply, uint64_t node)
 {
-	if (continues(run->call, action->status))
+	if (continues(run->call, action->status, run->operation.text))
 		return;
 	/* Nothing was recorded, so an awaited home that the caller may not write would bring the subject back. */
 	if (action->status != STATUS_NOT_FOUND || !subject_end_if_awaited(run->call))

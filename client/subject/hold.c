@@ -201,6 +201,13 @@ dom_call *dom_subject_holds(dom_client *client, dom_bytes subject, const dom_opt
 	return submit(client, subject, NULL, NULL, options);
 }
 
+dom_call *client_defer_key_of_prefix(dom_client *client, dom_bytes key, size_t prefix_size, const dom_options *options)
+{
+	return submit(client, key,
+		&(struct hold_edit){ .action = HOLD_DEFER, .kind = DEFERRED_KEY, .hold.id = prefix_size }, NULL,
+		options);
+}
+
 dom_call *client_defer_erasure(dom_client *client, dom_bytes name, bool is_prefix, const dom_options *options)
 {
 	return submit(client, name,

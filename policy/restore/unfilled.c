@@ -77,10 +77,20 @@ bool policy_may_hide_holds(const struct cluster_map *map, const struct policy *p
 	return map->restores->has_holds && policy != NULL && policy_is_unfilled(map, policy->name);
 }
 
+static bool is_being_restored(const struct cluster_map *map, const struct policy *policy)
+{
+	for (uint32_t i = 0; i < map->restores->task_count; i++)
+		if (!restore_has_ended(&map->restores->tasks[i].progress) &&
+			strcmp(map->restores->tasks[i].source.policy, policy->name) == 0)
+			return true;
+	return false;
+}
+
 bool policy_may_hide_retained_keys(const struct cluster_map *map, const struct policy *policy)
 {
 	return policy != NULL && policy->retain_s != 0 &&
-	       (policy_is_unfilled(map, policy->name) || policy_is_unplaced(map, policy->id));
+	       (policy_is_unfilled(map, policy->name) || policy_is_unplaced(map, policy->id) ||
+		       is_being_restored(map, policy));
 }
 
 const struct policy *home_hiding_holds(const struct cluster_map *map, const struct map_binding *binding, uint64_t home)
@@ -104,7 +114,8 @@ const char *unfilled_explain_holds(const struct cluster_map *map, const struct p
 	text_add(&text, home->name);
 	text_add(&text, " is not restored yet, and its backups may have ");
 	text_add(&text, home->retain_s != 0 ? "keys that it retains; " : "a legal hold; ");
-	text_add(&text, unfilled_fix(map));
+	text_add(&text,
+		is_being_restored(map, home) ? "repeat the erasure when its restore has ended" : unfilled_fix(map));
 	return out;
 }
 

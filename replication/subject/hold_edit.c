@@ -69,6 +69,11 @@ static const char *why_deferred(const struct hold_row *row, enum deferred_kind k
 		       "has ended";
 	if (kind == DEFERRED_KEY)
 		return "the policy retains the key; the erasure is deferred, and will run when its retention has ended";
+	const bool met_retention =
+		row->erasure_count > 0 && row->erasures[0].kind == DEFERRED_SUBJECT && row->erasures[0].newest_us != 0;
+
+	if (kind == DEFERRED_SUBJECT && (!met_retention || hold_row_is_sealed(row)))
+		return HOLD_UNDECIDED_TEXT;
 	return "the policy has `retain`, so the erasure is deferred; the cluster now deletes the keys that are not "
 	       "retained, and each other key when its retention has ended";
 }
@@ -91,6 +96,10 @@ struct hold_verdict hold_defer(
 		verdict.changed = erasure->kind != DEFERRED_SUBJECT && erasure->stage != DEFERRED_DUE;
 		if (verdict.changed)
 			erasure->stage = DEFERRED_DUE;
+		if (erasure->stage == DEFERRED_DUE && erasure->oldest_us != 0) { /* It may have free keys again. */
+			erasure->oldest_us = 0;
+			verdict.changed = true;
+		}
 		return verdict;
 	}
 	if (kind == DEFERRED_SUBJECT)

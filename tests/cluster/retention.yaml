@@ -6,4 +6,6 @@ policies:
 bindings:
   "invoice/": books
   "brief/": brief
+  "shop/": free
+  "shop/invoice/": books
   "cust/": { subject: segment, among: [books, archive, free], directory: free }

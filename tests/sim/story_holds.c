@@ -779,6 +779,44 @@ static void play_retention_restore(struct world *world)
 	await_absence(0, KEY_EXPIRING, "its TTL and its retention have passed");
 }
 
+/* A restore brings back the free keys of an erasure that rests, and must replace keys beside a retained one. */
+static void play_retention_return(struct world *world)
+{
+	enum { RETAIN_S = 100 };
+	struct customer *young = &run.customers[0];
+	struct planned_restore plan;
+
+	if (!begin(world, true) || !rig_allow_target(&run.rig))
+		return;
+	world->stats.faults++;
+	set_retention(RETAIN_S, RETAIN_S);
+	create(0);
+	create(INVOICES);
+	(void)backups_complete(world, true);
+	story_wait_ms(world, 1000 * (RETAIN_S + 10));
+	if (failed() || !restore_planner_plan(world, (struct restore_flags){ .policy = "first" }, &plan))
+		return;
+	plan.requests[0].overwrite = true;
+	struct operation_spec other = put_of(INVOICES, 3);
+
+	other.value = bytes_text("w");
+	expect(insist(other), STATUS_OK, "an overwrite of a free key");
+	for (unsigned i = 0; i < 3; i++)
+		(void)insist((struct operation_spec){ .operation = OPERATION_DELETE, .key = key_of(INVOICES, i) });
+	expect(insist(put_of(0, 3)), STATUS_OK, "an overwrite of a free key");
+	young->versions[3] = version_of(0, 3);
+	expect(insist(erasure_of(0)), STATUS_HELD, "an erasure of a subject with a retained key");
+	await_absence(0, KEY_KEPT, "it is free, and its subject is being erased");
+	story_wait_ms(world, 3000);
+	if (!failed())
+		(void)restore_job_wait(restore_job_start(world, &plan, 0)); /* It refuses the retained key. */
+	if (!failed() && (version_of(INVOICES, KEY_KEPT) == 0 || version_of(INVOICES, 2) == 0))
+		world_fail(world, "one retained key has kept a restore from writing the others");
+	await_absence(0, KEY_KEPT, "a restore has brought it back to a subject that is being erased");
+	if (!failed() && check_retained(young, RETAIN_S) != 1)
+		world_fail(world, "a restored free key has outlasted its subject's retained one");
+}
+
 static void workload_knobs(struct world_knobs *knobs)
 {
 	story_lossy(knobs);
@@ -818,5 +856,7 @@ static const struct scenario scenarios[] = {
 		clock_knobs, play_retention_clock },
 	{ "retain-restore", "a restore keeps write dates, expired keys that are retained, and deferred erasures",
 		restore_knobs, play_retention_restore },
+	{ "retain-return", "a restore undoes no part of a deferred erasure, and passes over a retained key",
+		restore_knobs, play_retention_return },
 };
 const struct stories stories_holds = { scenarios, sizeof(scenarios) / sizeof(scenarios[0]) };

@@ -115,7 +115,8 @@ void restore_send_write(struct restore_writer *writer, struct restore_batch *bat
 		chunk = restore_large_parts(&row);
 		request.value = buffer_bytes(chunk);
 		request.life_us = LARGE_LEASE_US_MAX;
-	} else if (batch->parts.size > TXN_BYTES_MAX) { /* A transaction names the key twice, which leaves no room. */
+	} else if (batch->parts.size > TXN_BYTES_MAX && !row.keeps_version) {
+		/* A transaction names the key twice, which leaves no room. */
 		request = (struct restore_call){ .operation = OPERATION_CAS,
 			.key = row.key,
 			.value = row.value,

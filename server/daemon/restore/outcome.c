@@ -173,7 +173,10 @@ static enum status retry_row(struct restore_writer *writer, struct restore_row *
 
 	row->expected = 0;
 	row->history.alias_exists = false;
-	row->history.refusals += is_refusal(review->failure);
+	if (review->failure->status == STATUS_HELD && review->batch->count > 1)
+		row->history.alone = true;
+	else
+		row->history.refusals += is_refusal(review->failure);
 	row->history.found_home = found_home != 0 ? found_home : row->history.found_home;
 	if (row->history.refusals < REFUSALS_MAX)
 		return restore_route_again(writer, row, review->batch->route.entries);

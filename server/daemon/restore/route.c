@@ -71,7 +71,7 @@ static enum status put_in_batch(
 	}
 	struct restore_batch *batch = writer->open[slot];
 	if (batch != NULL &&
-		(batch->count == TXN_KEYS_MAX ||
+		(batch->count == TXN_KEYS_MAX || row->history.alone || batch->histories[0].alone ||
 			batch->parts.size + restore_row_size(row) > writer->window.batch_bytes ||
 			batch->route.policy != route.policy || batch->route.probe != route.probe ||
 			batch->route.entries != route.entries || !hash128_equal(batch->route.hash, route.hash)))

@@ -21,6 +21,7 @@ struct restore_history {
 	uint32_t generation;
 	bool probe_failed; /* The row can only wait for the unavailable shard. */
 	bool alias_exists; /* Its text row does, so it counts as unchanged if it waits in vain. */
+	bool alone;	   /* It shares no batch, because one with it has met a preserved key. */
 };
 
 struct restore_row {

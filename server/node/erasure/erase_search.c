@@ -19,6 +19,7 @@
 #include "server/node/core.h"
 #include "server/node/node_job.h"
 #include "server/replica/feed/queue.h"
+#include "server/replica/hold/retention.h"
 #include "server/replica/txn/intents.h"
 
 enum {
@@ -316,7 +317,9 @@ static void begin_round(struct node *node, struct hosted *hosted, struct erase_s
 	round->node = node;
 	round->hosted = hosted;
 	round->began_ns = node_now_ns(node);
-	round->now_us = node_time(node).wall_us;
+	round->now_us = driver_retention(hosted->driver)->retain_s != 0
+				? 0
+				: node_time(node).wall_us; /* A retained key outlives its TTL. */
 	while (round->count < count) {
 		struct search *search = LIST_ENTRY(list_first(&searches->wanted), struct search, queue);
 

@@ -10,6 +10,7 @@
 #include "base/array.h"
 #include "base/large_key.h"
 #include "policy/erasure/scope.h"
+#include "policy/map/subject.h"
 #include "server/replica/group_driver.h"
 #include "wire/subject.h"
 
@@ -82,11 +83,13 @@ bool erase_lookup_covered(const struct erase_lookup *lookup, struct bytes key)
 	return erase_lookup_matches(lookup, key) && (lookup->subject_by == SUBJECT_NONE || is_of_subject(lookup, key));
 }
 
-/* A row that cannot be decoded counts. */
-static bool is_live(struct bytes row, uint64_t now_us)
+/* A row that cannot be decoded counts. A subject's hold row is no part of the key that has the subject's name. */
+static bool is_live(struct bytes key, struct bytes row, uint64_t now_us)
 {
 	struct stored_value stored;
 
+	if (large_row_of(key) == LARGE_ROW_HOLD && subject_shape_of_hold_key(key) != 0)
+		return false;
 	return stored_value_decode(row, &stored) != STATUS_OK || stored.expires_us == 0 || stored.expires_us > now_us;
 }
 
@@ -149,7 +152,7 @@ static enum status seek(struct engine *engine, struct erase_lookup *lookup, stru
 
 	while (status == STATUS_OK && lookup->found == NULL &&
 		(status = engine_iter_next(iter, &key, &row)) == STATUS_OK)
-		if (!key_is_feed_row(key) && erase_lookup_matches(lookup, key) && is_live(row, now_us))
+		if (!key_is_feed_row(key) && erase_lookup_matches(lookup, key) && is_live(key, row, now_us))
 			status = note_found(lookup, key);
 	engine_iter_close(iter);
 	return status == STATUS_END ? STATUS_OK : status;
@@ -163,7 +166,7 @@ static enum status read_key(struct engine *engine, struct erase_lookup *lookup, 
 	struct buffer *row;
 	enum status status = get_row(engine, key, &row);
 
-	if (row != NULL && is_live(buffer_bytes(row), now_us))
+	if (row != NULL && is_live(key, buffer_bytes(row), now_us))
 		status = note_found(lookup, key);
 	buffer_unref(row);
 	if (status != STATUS_OK || lookup->found != NULL)
@@ -314,8 +317,8 @@ static enum status visit_row(void *arg, struct bytes key, struct bytes row)
 {
 	const struct lookup_scan *scan = arg;
 
-	return is_live(row, scan->now_us) ? erase_lookup_each(scan->lookups, scan->count, key, key_matched, &key)
-					  : STATUS_OK;
+	return is_live(key, row, scan->now_us) ? erase_lookup_each(scan->lookups, scan->count, key, key_matched, &key)
+					       : STATUS_OK;
 }
 
 enum status erase_lookup_scan(struct row_reader *reader, struct erase_lookup **lookups, size_t count, uint64_t now_us)

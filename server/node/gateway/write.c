@@ -17,7 +17,13 @@ bool gateway_check_origin(struct node *node, struct client_write *write)
 
 	if (!may_hold)
 		node_count_refusal(node, RESIDENCY_STORAGE);
-	return (may_hold && driver_takes_writes(hosted->driver)) || request_not_leader(write->request, hosted);
+	/* RT1: a leader takes a forwarded write even if its map is older, so it must be seen to have the rule. */
+	const uint32_t retain_s = write->request->policy->retain_s;
+	const bool lacks_rule =
+		retain_s != 0 && retain_s > driver_retention(hosted->driver)->retain_s && !driver_leads(hosted->driver);
+
+	return (may_hold && !lacks_rule && driver_takes_writes(hosted->driver)) ||
+	       request_not_leader(write->request, hosted);
 }
 
 bool gateway_check_evacuation(struct node *node, struct client_write *write)

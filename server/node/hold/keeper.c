@@ -3,7 +3,6 @@
 #include "server/node/hold/keeper.h"
 
 #include "base/time_units.h"
-#include "policy/map/restore_table.h"
 #include "policy/map/subject_binding.h"
 #include "policy/restore/unfilled.h"
 #include "replication/group/hlc.h"
@@ -333,7 +332,7 @@ static void record_erasure(struct visit *visit, const struct deferred_erasure *e
 						   .origin = exclusion_origin_of(map) },
 		.policy_count = (uint8_t)home_count };
 	const uint64_t salt = htole64(visit->holds.version);
-	uint8_t memory[1 + 2 * RECORD_ROW_SIZE_MAX];
+	uint8_t memory[1 + 3 * RECORD_ROW_SIZE_MAX];
 	struct packer step;
 
 	memcpy(record.policies, homes, home_count * sizeof(*homes));
@@ -342,6 +341,12 @@ static void record_erasure(struct visit *visit, const struct deferred_erasure *e
 	erasure_record_pack(&record, bytes_of(&salt, sizeof(salt)), &step);
 	if (erasure->found)
 		erasure_record_pack_as(record_id_of_deleted(record.item.hash), &record, &step);
+	if (erasure->found && erasure->prefix_size != 0) { /* For the prefix's receipt. It excludes only the key. */
+		const struct hash128 prefix =
+			hash_keyed(bytes_of(erasure->name.data, erasure->prefix_size), map->hash_secret);
+
+		erasure_record_pack_as(record_id_of_deleted(prefix), &record, &step);
+	}
 	if (!erasure_records_held(visit->hosted, pack_result(&step))) {
 		const struct record_condition unchanged = { bytes_of(visit->holds.key, sizeof(visit->holds.key)),
 			visit->holds.version };
@@ -355,18 +360,11 @@ static void record_erasure(struct visit *visit, const struct deferred_erasure *e
 }
 
 /* A restore may write a row with an erasure before the retained keys that this must wait for. */
-static bool awaits_restore(const struct visit *visit)
+static bool awaits_restore(const struct node *node, const struct hosted *hosted)
 {
-	const struct cluster_map *map = node_map_in_force(visit->node);
-	const struct policy *policy = map_policy_find(map, visit->hosted->policy);
+	const struct cluster_map *map = node_map_in_force(node);
 
-	if (visit->retention->retain_s == 0 || policy == NULL)
-		return false;
-	for (uint32_t i = 0; i < map->restores->task_count; i++)
-		if (!restore_has_ended(&map->restores->tasks[i].progress) &&
-			strcmp(map->restores->tasks[i].source.policy, policy->name) == 0)
-			return true;
-	return policy_may_hide_retained_keys(map, policy);
+	return policy_may_hide_retained_keys(map, map_policy_find(map, hosted->policy));
 }
 
 static void continue_subject_erasure(struct visit *visit, const struct deferred_erasure *erasure)
@@ -386,7 +384,7 @@ static void continue_erasure(struct visit *visit)
 	const struct deferred_erasure *erasure = &visit->holds.row.erasures[0];
 
 	hold_move_erasure_first(&visit->holds.row, visit->position);
-	if (erasure->stage == DEFERRED_DUE && awaits_restore(visit))
+	if (erasure->stage == DEFERRED_DUE && awaits_restore(visit->node, visit->hosted))
 		return;
 	if (erasure->kind == DEFERRED_SUBJECT)
 		continue_subject_erasure(visit, erasure);
@@ -438,9 +436,13 @@ static void count_row(struct hold_keeper *keeper, const struct hold_row *row)
 /* The position of the first erasure that does not rest, or the number of erasures. */
 static uint32_t first_due(struct visit *visit)
 {
-	const struct hold_row *row = &visit->holds.row;
+	struct hold_row *row = &visit->holds.row;
 	struct hold_keeper *keeper = visit->keeper;
+	const bool may_have_free_keys = visit->holds.version <= driver_holds(visit->hosted->driver)->restored;
 
+	for (uint32_t i = 0; i < row->erasure_count && may_have_free_keys; i++)
+		if (row->erasures[i].kind != DEFERRED_KEY)
+			row->erasures[i].oldest_us = 0; /* The next step stores this. */
 	for (uint32_t i = 0; i < row->erasure_count; i++) {
 		const uint64_t oldest_us = row->erasures[i].oldest_us;
 

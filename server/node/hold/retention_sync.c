@@ -2,6 +2,7 @@
  * confirmed time at intervals. A shard whose policy never had `retain` logs nothing. Runs on the event loop.
  * See docs/internals/holds.md. */
 #include "base/time_units.h"
+#include "replication/cluster_clock.h"
 #include "server/node/core.h"
 #include "server/node/health/probes.h"
 #include "server/replica/hold/retention.h"
@@ -89,10 +90,25 @@ static bool propose(struct node *node, struct hosted *hosted)
 	return true;
 }
 
+/* RT2: such a clock would date keys too early. A majority of the nodes may be out of reach, so it is enough that no
+ * peer is ahead. The skew is zero until one has answered. */
+static bool clock_may_be_slow(const struct node *node)
+{
+	if (probes_clock_is_confirmed(node))
+		return false;
+	const struct clock_skew skew = probes_clock_skew(node);
+
+	return skew.behind_us > CLOCK_TOLERANCE_US || (skew.ahead_us | skew.behind_us) == 0;
+}
+
 /* RT1 */
 static bool log_rule_first(struct node *node, struct hosted *hosted)
 {
-	return !has_rule(node, hosted) || is_logged(node, hosted) || propose(node, hosted);
+	if (!has_rule(node, hosted))
+		return true;
+	if (hosted->retention_sync->wanted_s != 0 && clock_may_be_slow(node))
+		return false;
+	return is_logged(node, hosted) || propose(node, hosted);
 }
 
 /* When an entry is needed although the shard is idle; UINT64_MAX: never. */

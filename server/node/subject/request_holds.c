@@ -29,7 +29,8 @@ static enum status check_edit(const struct node *node, const struct message_requ
 	const struct cluster_map *map = node_map_in_force(node);
 
 	*why = "the request for a hold is malformed";
-	if (!hold_edit_decode(ask->value, &edit) || edit.kind == DEFERRED_SUBJECT)
+	if (!hold_edit_decode(ask->value, &edit) || edit.kind == DEFERRED_SUBJECT ||
+		(edit.action == HOLD_DEFER && edit.hold.id > ask->key.size))
 		return STATUS_INVALID;
 	if (edit.kind == DEFERRED_KEY && subject_of_key(map, ask->key, &subject) == SUBJECT_KEY_OUTSIDE)
 		return STATUS_OK;
@@ -218,6 +219,19 @@ static struct hold_verdict place(
 	return verdict;
 }
 
+static struct hold_verdict defer(struct hold_decision *decision, const struct hold_edit *edit, bool retains)
+{
+	struct hold_row *row = &decision->holds.row;
+	struct hold_verdict verdict =
+		hold_defer(row, edit->kind, decision->name, retains, node_time(decision->node).wall_us);
+
+	if (edit->hold.id != 0 && only_defers(row, decision->name) && row->erasures[0].prefix_size != edit->hold.id) {
+		row->erasures[0].prefix_size = (uint32_t)edit->hold.id;
+		verdict.changed = true;
+	}
+	return verdict;
+}
+
 static struct hold_verdict judge(struct hold_decision *decision, const struct marker_row *marker)
 {
 	const uint64_t now_us = node_time(decision->node).wall_us;
@@ -233,7 +247,7 @@ static struct hold_verdict judge(struct hold_decision *decision, const struct ma
 	if (edit.action == HOLD_PLACE)
 		return place(decision, &edit.hold, marker);
 	if (edit.action == HOLD_DEFER)
-		return hold_defer(row, edit.kind, decision->name, retains, now_us);
+		return defer(decision, &edit, retains);
 	const struct hold_verdict verdict = hold_release(row, edit.hold.id);
 
 	/* An earlier copy of the request may have released it. */

@@ -36,9 +36,15 @@ static __attribute__((noinline)) void note_row(struct holds *holds, struct bytes
 
 void holds_row_changed(struct driver *driver, struct change_record *change, const struct row_change *row)
 {
-	(void)change;
-	if (key_is_hold_row(row->key))
-		note_row(replica_holds(driver), row->key);
+	struct holds *holds = replica_holds(driver);
+
+	if (key_is_hold_row(row->key)) {
+		note_row(holds, row->key);
+	} else if (holds->has_rows && row->state.version != 0 && row->state.version < change->entry.version &&
+		   change->command.txn_step.size == 0 && !guard_is_job_step(&change->command.guard)) {
+		holds->restored = change->entry.version; /* The key may be free, and its erasure at rest. */
+		holds->changed = true;
+	}
 }
 
 static enum status holds_load(struct driver *driver)

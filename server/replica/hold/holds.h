@@ -14,9 +14,10 @@ struct driver;
 
 /* Not replicated. Outcomes depend only on the rows, because a shape without rows matches nothing. */
 struct holds {
+	uint64_t restored; /* The version of the last entry that restored a key with its date, since has_rows. */
 	uint32_t shape_count;
 	bool has_rows; /* The engine has a hold row, or has had one. That of a key without a subject has no shape. */
-	bool changed;  /* A hold row was written or deleted, or the rows were loaded. The node clears it. */
+	bool changed;  /* A hold row or `restored` has changed, or the rows were loaded. The node clears it. */
 	uint16_t shapes[SUBJECT_SHAPES_MAX]; /* Of every hold row in the engine, and perhaps of deleted ones. */
 };
 

@@ -85,6 +85,10 @@ static void test_retention_defers_without_a_hold(void **state)
 	assert_true(hold_row_decode(hold_row_encode(&row, value), &decoded));
 	assert_true(decoded.erasures[0].newest_us == 0 && decoded.erasures[1].until_us == 3);
 
+	/* A repeat wakes an erasure that rests. */
+	assert_true(hold_defer(&row, DEFERRED_KEY, bytes_text("c/1/a"), true, NOW_US).changed);
+	assert_true(row.erasures[1].oldest_us == 0 && row.erasures[1].newest_us == 2);
+
 	/* The key is written again before its erasure has ended. */
 	hold_note_deletion(&row, true, true);
 	assert_true(hold_defer(&row, DEFERRED_KEY, bytes_text("c/1/b"), true, NOW_US).changed);

@@ -7,6 +7,7 @@
 #include "base/text.h"
 #include "base/time_units.h"
 #include "policy/erasure/lost_changes.h"
+#include "policy/map/reach.h"
 #include "policy/restore/unfilled.h"
 #include "server/node/access/erase_rights.h"
 #include "server/node/access/gate.h"
@@ -190,16 +191,30 @@ static void await_release(const struct node *node, struct erase_poll *poll)
 	}
 }
 
+/* The home in which the client has found the name's subject, or 0. Any policy may have keys of a plain prefix, and
+ * a home without nodes may be the client's guess. */
+static uint64_t proven_home(const struct cluster_map *map, const struct erase_poll *poll)
+{
+	const struct map_binding *binding = map_binding_of(map, poll->query.known);
+	const uint64_t home = poll->query.home;
+
+	if (poll->request.kind == ERASE_PREFIX && (binding == NULL || binding->subject == SUBJECT_NONE))
+		return 0;
+	if (policy_awaits_nodes(map, home))
+		return 0;
+	return erase_request_policy(&poll->request, home) != NULL ? home : 0;
+}
+
 /* LH7. The client ends the erasure only for a refusal; it would take a wait for progress. */
 static bool knows_holds(const struct cluster_map *map, const struct erase_poll *poll, char *why, size_t size)
 {
-	const struct policy *home = home_hiding_holds(map, map_binding_of(map, poll->query.known), poll->query.home);
-	const bool has_home = poll->query.home != 0 && erase_request_policy(&poll->request, poll->query.home) != NULL;
+	const uint64_t proven = proven_home(map, poll);
+	const struct policy *home = home_hiding_holds(map, map_binding_of(map, poll->query.known), proven);
 
 	for (uint32_t i = 0; home == NULL && i < poll->request.policy_count; i++) {
 		const struct policy *policy = map_policy_find(map, poll->request.policies[i].id);
 
-		if (policy_may_hide_retained_keys(map, policy) && (!has_home || policy->id == poll->query.home))
+		if (policy_may_hide_retained_keys(map, policy) && (proven == 0 || policy->id == proven))
 			home = policy;
 	}
 	if (home == NULL || poll->request.kind == ERASE_OLD_HOME)
@@ -298,15 +313,14 @@ static uint64_t search_replica(struct node *node, struct erase_poll *poll, struc
 		explain_presence(poll, hosted, finding->presence);
 		return 0;
 	}
-	if (poll->unrecorded != 0 && shard_retains(node, hosted)) {
-		poll->searched = hosted;
+	poll->searched = hosted;
+	if (poll->unrecorded != 0 && shard_retains(node, hosted))
 		erase_exclude_record(node, poll, false);
-		poll->searched = NULL;
-	}
 	if (finding->erased != 0 && poll->request.kind == ERASE_SUBJECT)
 		poll->answer.erased_in = hosted->policy;
 	if (!erase_exclude_vouch(node, poll, hosted, finding))
 		erase_poll_wait(poll, "too many erasures are waiting for a backup target", 0, "");
+	poll->searched = NULL;
 	erase_feeds_note(node, poll, hosted, finding);
 	if (finding->ended_ns > poll->absent_ns)
 		poll->absent_ns = finding->ended_ns;
@@ -427,6 +441,14 @@ static void sign(struct node *node, struct erase_poll *poll)
 	poll->answer.outcome.confirmed = true;
 }
 
+/* The search is repeated once the record is there, so it waits a moment for that. RT3 reverses the order. */
+static bool search_awaits_record(const struct node *node, const struct erase_poll *poll)
+{
+	if (poll->unrecorded == 0 || node_now_ns(node) >= poll->answer.start.ns + RECORD_WAIT_MS * MS_NS)
+		return false;
+	return !erase_is_of_keys(poll->request.kind) || !shard_retains(node, node_hosted(node, poll->unrecorded));
+}
+
 static void work(struct node *node, struct erase_poll *poll, struct erase_start given)
 {
 	const struct cluster_map *map = node_map_in_force(node);
@@ -460,7 +482,7 @@ static void work(struct node *node, struct erase_poll *poll, struct erase_start 
 		return;
 	}
 	poll->answer.start = resumes ? given : (struct erase_start){ boot, node_now_ns(node) };
-	if (poll->unrecorded == 0 || node_now_ns(node) >= poll->answer.start.ns + RECORD_WAIT_MS * MS_NS)
+	if (!search_awaits_record(node, poll))
 		erase_replicas(node, poll);
 	else
 		poll->answer.awaits_targets = true;
