@@ -46,6 +46,8 @@ struct erase {
 	uint64_t retained; /* Keys under a prefix whose erasure was deferred. */
 	uint64_t home;	   /* Of the keys' subject; 0 if there is none. */
 	unsigned purges;   /* That have been started. */
+	uint32_t skipped_count;
+	uint64_t skipped[ERASE_POLICIES_MAX]; /* The policies that awaited their nodes when the deletes began. */
 };
 
 static dom_bytes public_key(const struct dom_call *call)
@@ -529,12 +531,15 @@ static void begin(struct dom_call *call, struct erase *erase)
 	const struct cluster_map *map = router_map(call->client->router);
 	const dom_options options = request_options(call, false);
 	struct erase_target target = { 0 };
-	uint32_t unplaced = 0;
 
 	if (map_has_policy_awaiting_nodes(map) && !find_policies(call, erase, &target))
 		return;
+	erase->skipped_count = 0;
 	for (uint32_t i = 0; i < target.policy_count; i++)
-		unplaced += policy_awaits_nodes(map, target.policies[i]);
+		if (policy_awaits_nodes(map, target.policies[i]))
+			erase->skipped[erase->skipped_count++] = target.policies[i];
+	const uint32_t unplaced = erase->skipped_count;
+
 	if (unplaced > 0 && unplaced == target.policy_count)
 		start_purge(call, erase);
 	else if (unplaced == 0 || spans_shards(call, erase))
@@ -543,13 +548,24 @@ static void begin(struct dom_call *call, struct erase *erase)
 		erase->phase = ERASE_FINDING_HOME;
 }
 
+/* The purge has found the keys, or has shown that the map by which their deletes were skipped was outdated. */
+static bool must_delete_again(const struct dom_call *call, const struct erase *erase)
+{
+	const dom_call *purge = erase->composite.children[SLOT_MAIN];
+
+	for (uint32_t i = 0; purge->status == DOM_OK && i < erase->skipped_count; i++)
+		if (!policy_awaits_nodes(router_map(call->client->router), erase->skipped[i]))
+			return true;
+	return client_purge_found_in(purge) != NULL;
+}
+
 static void step(struct dom_call *call)
 {
 	struct erase *erase = (struct erase *)call->composite;
 
 	if (!composite_has_feature(call, FEATURE_ERASE_ON_DEMAND, ERASE_NEEDS_LEVEL) || !children_ended(erase))
 		return;
-	if (erase->phase == ERASE_PURGING && client_purge_found_in(erase->composite.children[SLOT_MAIN]) != NULL) {
+	if (erase->phase == ERASE_PURGING && must_delete_again(call, erase)) {
 		composite_drop(call, SLOT_MAIN);
 		erase->phase = ERASE_STARTING;
 	}

@@ -820,8 +820,10 @@ static bool has_stalled(struct operation_machine *operation, uint64_t now_ns)
 		return true;
 	if (flow->searches == 0 && directory_is_unavailable(operation))
 		return true;
-	/* Once a write has been sent to a silent home, it can go nowhere else. */
-	if (operation->step == STEP_REQUEST && operation->attempt_last == 0 && flow->searches == 0 && is_write(flow) &&
+	/* Once a write has been sent to a silent home, it can go nowhere else. A read fails at once in a home that
+	 * awaits its nodes. */
+	if (operation->step == STEP_REQUEST && operation->attempt_last == 0 && flow->searches == 0 &&
+		(is_write(flow) || policy_awaits_nodes(router_map(operation->router), flow->place.home)) &&
 		subject_distance_us(operation, flow->place.home, now_ns) == UINT32_MAX)
 		return true;
 	/* Before a stalled home has the request refused, make sure that the subject still lives there. */

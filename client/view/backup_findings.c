@@ -238,6 +238,11 @@ void backup_findings_of_inventory(const struct cluster_map *map, json_t *items)
 						 : "keys that the predecessor had are missing from this cluster",
 			"run `domctl cluster restore` or `domctl backup restore --to latest --policy`, or give a "
 			"policy up with `domctl restore cancel --policy`");
+	for (const struct inherited_policy *at = inventory->policies;
+		at < inventory->policies + inventory->policy_count; at++)
+		if (at->emptied && !at->unrestored)
+			add_advice(items, json_sprintf("policy %s is not restored", at->name),
+				"shards of it were started empty, so later backups lack their keys", EMPTIED_FIX);
 	names_begin(&feeds);
 	for (uint32_t i = 0; i < inventory->feed_count; i++)
 		names_add(&feeds, inventory->feeds[i].definition.name);

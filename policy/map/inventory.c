@@ -175,7 +175,7 @@ void inherited_policy_codec(struct codec codec, struct inherited_policy *policy,
 	codec_u64(codec, &policy->holders);
 	if (level >= FEATURE_UNFILLED)
 		CODEC_FLAGS(codec, &policy->unrestored, &policy->begun, &policy->awaited, &policy->is_home,
-			&policy->unfilled, &policy->given_up, &policy->emptied);
+			&policy->unfilled, &policy->given_up, &policy->emptied, &policy->was_lost);
 	else
 		CODEC_FLAGS(codec, &policy->unrestored, &policy->begun, &policy->awaited, &policy->is_home);
 	CODEC_CHECK(codec, !policy->unfilled || (policy->unrestored && policy->awaited));
@@ -185,6 +185,10 @@ void inherited_policy_codec(struct codec codec, struct inherited_policy *policy,
 		codec_u64(codec, &policy->emptied_epoch);
 	if (level >= FEATURE_UNFILLED && (policy->emptied || policy->given_up))
 		codec_u64(codec, &policy->intact_backup);
+	if (level >= FEATURE_UNFILLED && policy->was_lost) {
+		codec_u64(codec, &policy->lost_backup);
+		codec_u64(codec, &policy->lost_version);
+	}
 }
 
 void pending_feed_codec(struct codec codec, struct pending_feed *feed)

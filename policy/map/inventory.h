@@ -36,6 +36,11 @@ struct inherited_policy {
 	uint64_t emptied_epoch;
 	/* With `emptied`, or with `given_up` after a loss: this cluster's backups with a higher ID lack the keys. */
 	uint64_t intact_backup;
+	/* The cluster has lost the policy's nodes. This outlasts the restore, because their backups do. */
+	bool was_lost;
+	/* With `was_lost`: its backups up to this ID reflect no erasure from this version on, although the lost nodes
+	 * may have archived later versions. */
+	uint64_t lost_backup, lost_version;
 };
 
 static inline bool inherited_policy_lacks_keys(const struct inherited_policy *policy)

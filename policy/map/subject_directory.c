@@ -191,7 +191,18 @@ bool subject_directory_is_generated(const struct cluster_map *map, const struct 
 	const struct policy *directory)
 {
 	struct policy generated = { .store_in = directory->store_in };
+	struct selectors wanted = { 0 };
 
+	/* One that lacks a region of its homes may have been narrowed for residency. */
+	(void)choose_regions(map, homes, count, &wanted);
+	for (unsigned i = 0; i < wanted.count; i++) {
+		bool is_listed = false;
+
+		for (unsigned j = 0; j < directory->store_in.count; j++)
+			is_listed |= strcmp(wanted.at[i].text, directory->store_in.at[j].text) == 0;
+		if (!is_listed)
+			return false;
+	}
 	for (unsigned i = 0; i < directory->store_in.count; i++) {
 		const struct map_region *region = map_region_at(map, directory->store_in.at[i].text);
 		bool is_of_home = false;

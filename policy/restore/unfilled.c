@@ -72,9 +72,21 @@ bool map_has_lost_policy(const struct cluster_map *map)
 	return false;
 }
 
+uint64_t policy_lost_after_backup(const struct cluster_map *map, const char *name, uint64_t backup)
+{
+	const struct inherited_policy *policy = inventory_policy_by_name(map, name);
+
+	return policy != NULL && policy->was_lost && backup <= policy->lost_backup ? policy->lost_version : 0;
+}
+
+static bool lacks_backed_up_keys(const struct cluster_map *map, const struct policy *policy)
+{
+	return policy_is_unfilled(map, policy->name) || policy_is_emptied(map, policy->name);
+}
+
 bool policy_may_hide_holds(const struct cluster_map *map, const struct policy *policy)
 {
-	return map->restores->has_holds && policy != NULL && policy_is_unfilled(map, policy->name);
+	return map->restores->has_holds && policy != NULL && lacks_backed_up_keys(map, policy);
 }
 
 static bool is_being_restored(const struct cluster_map *map, const struct policy *policy)
@@ -89,7 +101,7 @@ static bool is_being_restored(const struct cluster_map *map, const struct policy
 bool policy_may_hide_retained_keys(const struct cluster_map *map, const struct policy *policy)
 {
 	return policy != NULL && policy->retain_s != 0 &&
-	       (policy_is_unfilled(map, policy->name) || policy_is_unplaced(map, policy->id) ||
+	       (lacks_backed_up_keys(map, policy) || policy_is_unplaced(map, policy->id) ||
 		       is_being_restored(map, policy));
 }
 
@@ -114,8 +126,12 @@ const char *unfilled_explain_holds(const struct cluster_map *map, const struct p
 	text_add(&text, home->name);
 	text_add(&text, " is not restored yet, and its backups may have ");
 	text_add(&text, home->retain_s != 0 ? "keys that it retains; " : "a legal hold; ");
-	text_add(&text,
-		is_being_restored(map, home) ? "repeat the erasure when its restore has ended" : unfilled_fix(map));
+	if (is_being_restored(map, home))
+		text_add(&text, "repeat the erasure when its restore has ended");
+	else if (policy_is_emptied(map, home->name) && !policy_is_unfilled(map, home->name))
+		text_add(&text, EMPTIED_FIX);
+	else
+		text_add(&text, unfilled_fix(map));
 	return out;
 }
 

@@ -28,8 +28,10 @@ bool policy_is_emptied(const struct cluster_map *map, const char *name);
  */
 bool policy_is_lost(const struct cluster_map *map, const char *name);
 bool map_has_lost_policy(const struct cluster_map *map);
+/* If this cluster took the backup before it lost the policy's nodes, the version of that loss; otherwise 0. */
+uint64_t policy_lost_after_backup(const struct cluster_map *map, const char *name, uint64_t backup);
 
-/* Whether the policy is unfilled, and its backups may have legal holds that the cluster does not know. */
+/* Whether the policy is unfilled or emptied, and its backups may have legal holds that the cluster does not know. */
 bool policy_may_hide_holds(const struct cluster_map *map, const struct policy *policy);
 /* Whether the policy has `retain`, and its keys may be only in backups. It may be NULL. */
 bool policy_may_hide_retained_keys(const struct cluster_map *map, const struct policy *policy);
@@ -41,6 +43,8 @@ const char *unfilled_explain_holds(const struct cluster_map *map, const struct p
 
 /* Advice on how to make the unfilled policies serve. */
 const char *unfilled_fix(const struct cluster_map *map);
+
+#define EMPTIED_FIX "restore an earlier backup, or give its lost keys up with `domctl restore cancel --policy`"
 
 /* In meta's refusal under UF3, between the names of the policy and the binding. */
 #define UNFILLED_BINDING_TEXT " is not restored yet, and keys could move into or out of it with "

@@ -7,6 +7,7 @@
 #include "base/time_units.h"
 #include "policy/map/inventory.h"
 #include "policy/map/reach.h"
+#include "policy/restore/unfilled.h"
 #include "storage/backup/archive.h"
 #include "storage/backup/exclusion_index.h"
 #include "storage/backup/exclusion_reader.h"
@@ -29,7 +30,8 @@ static struct deadline_policy policy_of(
 	const struct backup_stream *streams = backup_streams_of(&map->backup, policy->id, &count);
 
 	memcpy(result.name, policy->name, sizeof(result.name));
-	result.is_missing = inventory_policy_is_unrestored(map, policy->name) || policy_lacks_shards(map, policy);
+	result.is_missing = inventory_policy_is_unrestored(map, policy->name) || policy_is_emptied(map, policy->name) ||
+			    policy_lacks_shards(map, policy);
 	for (const struct backup_stream *at = streams; at < streams + count; at++) {
 		if (at->target == target->id) {
 			result.base = at->base;

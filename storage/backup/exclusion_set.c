@@ -114,13 +114,16 @@ static enum status add_item(struct backup_exclusions *set, const uint8_t *secret
 }
 
 /* E12: two clusters' versions cannot be compared, since either's clocks may have run ahead. Unless the backup's cluster
- * descends from the exclusion's, that was written by a cluster that came later. */
+ * descends from the exclusion's, that was written by a cluster that came later. Nor can a cluster's versions be
+ * compared with those of nodes that it has lost, which may have gone on archiving. */
 static void order_after_backup(const struct backup_replay_options *replay, struct exclusion *item)
 {
 	const struct exclusion_origin *origin = &item->origin;
 
-	if (!origin->names_cluster || memcmp(origin->cluster, replay->rules->cluster, sizeof(origin->cluster)) == 0 ||
-		lineage_find(&replay->rules->lineage, origin->cluster) != NULL)
+	if (!origin->names_cluster || lineage_find(&replay->rules->lineage, origin->cluster) != NULL)
+		return;
+	if (memcmp(origin->cluster, replay->rules->cluster, sizeof(origin->cluster)) == 0 &&
+		(replay->lost == 0 || item->version < replay->lost))
 		return;
 	if (item->kind != EXCLUSION_MOVE && item->version <= replay->version)
 		item->version = replay->version + 1;

@@ -75,6 +75,9 @@ struct backup_replay_options { /* Everything is borrowed until the replay is clo
 	/* Not 0: the backup's state reflects every exclusion up to this version, so merged batches of those are read
 	 * only for a row that may lag behind. At most the base's cut, and 0 if a later cluster's exclusions count. */
 	uint64_t settled;
+	/* Not 0: the backup's cluster lost the policy's nodes at this version, which is above `settled`. The backup
+	 * reflects none of its erasures from then on. */
+	uint64_t lost;
 	const struct hash128 *subject; /* Optional. Only this subject's rows are judged. Its hash is by `rules`. */
 };
 

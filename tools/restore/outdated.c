@@ -45,6 +45,22 @@ static void keep_newer(const struct choice *choice, const struct cluster_map *ru
 	newest->version = cut;
 }
 
+/* A manifest lists the other targets before they have written theirs. A stream's `last` is no evidence by itself, since
+ * a rebuilt meta forgets backups. */
+static bool has_failed(const struct choice *choice, const struct cluster_map *map, const struct restore_source *source)
+{
+	const struct backup_result *result = backup_result_find(&map->backup, source->backup);
+	const struct backup_target *target = backup_target_by_name(&map->backup, source->target);
+	const struct policy *policy = map_policy_by_name(map, source->policy);
+
+	if (result == NULL || result->outcome == BACKUP_COMPLETE || target == NULL || policy == NULL ||
+		memcmp(map->cluster, choice->plan->source_cluster, sizeof(map->cluster)) != 0)
+		return false;
+	const struct backup_stream *stream = backup_stream_find(&map->backup, policy->id, target->id);
+
+	return stream != NULL && stream->last < source->backup;
+}
+
 /* By the map and by the manifests in other targets. Its `backup` is 0 if they know of none. */
 static struct restore_source newest_known(
 	const struct choice *choice, const struct cluster_map *rules, const char *name)
@@ -63,7 +79,8 @@ static struct restore_source newest_known(
 		keep_newer(choice, rules, backup_target_find(&map->backup, streams[i].target)->name, streams[i].last,
 			streams[i].last_cut, &newest);
 	for (const struct restore_point *at = choice->points; at < choice->points + choice->count; at++)
-		if (at->kind == RESTORE_POINT_ELSEWHERE && strcmp(at->source.policy, name) == 0)
+		if (at->kind == RESTORE_POINT_ELSEWHERE && strcmp(at->source.policy, name) == 0 &&
+			!has_failed(choice, map, &at->source))
 			keep_newer(choice, rules, at->source.target, at->source.backup, at->source.version, &newest);
 	return newest;
 }
@@ -85,8 +102,10 @@ bool choice_is_outdated(
 			return false;
 		end = at->through > end ? at->through : end;
 	}
-	snprintf(why, OUTDATED_TEXT_MAX, "target %s may be an old copy: it lacks backup %s, and %s%s", known.target,
-		restore_label(&known, label), end != 0 ? "the last readable state is of " : "no other can be read",
+	snprintf(why, OUTDATED_TEXT_MAX,
+		"target %s may be an old copy: it lacks backup %s, unless that failed there or was pruned, and %s%s",
+		known.target, restore_label(&known, label),
+		end != 0 ? "the last readable state is of " : "no other can be read",
 		end != 0 ? timestamp_format((int64_t)(backup_cut_us(end) / 1000), time) : "");
 	return true;
 }

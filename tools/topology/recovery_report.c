@@ -199,6 +199,20 @@ static void add_emptied_policy(struct report *report, const char *name)
 	add(report, "policy", name, MISSING, detail);
 }
 
+/* A successor does not inherit the mark, and so cannot tell whether the operator has acted on it. */
+static void note_emptied_in_predecessor(const struct report *report, const char *name, json_t *item)
+{
+	struct restore_source source = { .backup = inventory_policy_by_name(report->then, name)->intact_backup };
+	char label[RESTORE_LABEL_MAX];
+
+	memcpy(source.cluster, report->then->cluster, sizeof(source.cluster));
+	set(item, "state", json_string(CHANGED));
+	set(item, "detail",
+		json_sprintf("the predecessor had started shards of it empty, and %s%s",
+			source.backup != 0 ? "their keys are in no backup after " : "had no backup of their keys",
+			source.backup != 0 ? restore_label(&source, label) : ""));
+}
+
 static void compare_policy(struct report *report, const char *name, const struct policy *then)
 {
 	const struct policy *now = map_policy_by_name(report->map, name);
@@ -230,6 +244,8 @@ static void compare_policy(struct report *report, const char *name, const struct
 
 	if (progress != NULL && json_is_null(json_object_get(item, "keys")))
 		add_outcome(item, progress);
+	if (!lacks && then != NULL && policy_is_emptied(report->then, name))
+		note_emptied_in_predecessor(report, name, item);
 	if (!lacks && now != NULL)
 		add_unseen_shards(report, now, item);
 }

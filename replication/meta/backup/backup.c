@@ -384,7 +384,7 @@ static bool remove_target(struct cluster_map *map, const struct change *change,
 static bool mark_lost_policy(struct cluster_map *map, const struct change *change,
 	const struct backup_mark_lost_policy *request, struct meta_result *result)
 {
-	if (!meta_inventory_mark_lost_policy(map, request, change->dry_run, result))
+	if (!meta_inventory_mark_lost_policy(map, request, change->now_us, change->dry_run, result))
 		return false;
 	if (!change->dry_run)
 		meta_backup_renew_rules(map, change->now_us);

@@ -281,9 +281,32 @@ static uint32_t count_shards_on_lost_nodes(const struct cluster_map *map, const 
 	return found;
 }
 
+/* 0 if the policy has none. */
+static uint64_t newest_backup_of(const struct cluster_map *map, const struct policy *policy)
+{
+	uint32_t count;
+	const struct backup_stream *streams = backup_streams_of(&map->backup, policy->id, &count);
+	uint64_t newest = 0;
+
+	for (uint32_t i = 0; i < count; i++)
+		newest = streams[i].last > newest ? streams[i].last : newest;
+	return newest;
+}
+
+/* Without a backup since an earlier loss, the restore has to use what those nodes left. */
+static void note_loss(
+	const struct cluster_map *map, const struct policy *lost, uint64_t now_us, struct inherited_policy *entry)
+{
+	if (entry->was_lost && newest_backup_of(map, lost) <= entry->lost_backup)
+		return;
+	entry->was_lost = true;
+	entry->lost_backup = map->id_next - 1;
+	entry->lost_version = now_us << BACKUP_VERSION_SHIFT;
+}
+
 /* Only a survey of the nodes shows that no copy has survived, so meta checks no more than that this is possible. */
 bool meta_inventory_mark_lost_policy(struct cluster_map *map, const struct backup_mark_lost_policy *request,
-	bool dry_run, struct meta_result *result)
+	uint64_t now_us, bool dry_run, struct meta_result *result)
 {
 	const char *name = request->name;
 	const struct policy *lost = map_policy_by_name(map, name);
@@ -318,6 +341,7 @@ bool meta_inventory_mark_lost_policy(struct cluster_map *map, const struct backu
 	entry->begun = entry->given_up = false;
 	entry->is_home |= map_is_subject_home(map, lost->id);
 	map->restores->has_lost_policy = true;
+	note_loss(map, lost, now_us, entry);
 	meta_removed_lose_records(map, lost->id);
 	return true;
 }
@@ -335,18 +359,6 @@ bool meta_inventory_note_recovery(struct cluster_map *map, uint64_t policy)
 	assert(table->recovered_directory_count < RECOVERED_DIRECTORIES_MAX);
 	table->recovered_directories[table->recovered_directory_count++] = policy;
 	return true;
-}
-
-/* 0 if the policy has none. */
-static uint64_t newest_backup_of(const struct cluster_map *map, const struct policy *policy)
-{
-	uint32_t count;
-	const struct backup_stream *streams = backup_streams_of(&map->backup, policy->id, &count);
-	uint64_t newest = 0;
-
-	for (uint32_t i = 0; i < count; i++)
-		newest = streams[i].last > newest ? streams[i].last : newest;
-	return newest;
 }
 
 /* A full inventory must not stop the recovery of a shard. */
@@ -367,6 +379,7 @@ void meta_inventory_mark_emptied(struct cluster_map *map, const struct policy *p
 		entry->intact_backup = entry->unfilled ? map->id_next - 1 : newest_backup_of(map, policy);
 	entry->emptied = true;
 	entry->emptied_epoch = map->epoch + 1;
+	meta_restore_cancel_filling(map, policy->name);
 	map->restores->has_lost_policy = true;
 }
 
@@ -464,7 +477,9 @@ void meta_inventory_settle(struct cluster_map *map, const struct change *change)
 
 		restoring |= policy->unrestored;
 		policy->emptied = policy->emptied && map_policy_by_name(map, policy->name) != NULL;
-		if (inherited_policy_lacks_keys(policy) || inventory->target_count > 0)
+		policy->was_lost =
+			policy->was_lost && (policy->unrestored || map_policy_by_name(map, policy->name) != NULL);
+		if (inherited_policy_lacks_keys(policy) || policy->was_lost || inventory->target_count > 0)
 			inventory->policies[kept++] = *policy;
 	}
 	inventory->policy_count = kept;
@@ -495,11 +510,11 @@ void meta_inventory_assert_invariants(const struct cluster_map *map)
 		const struct inherited_policy *policy = &inventory->policies[i];
 
 		assert(policy->holders >> inventory->target_count == 0);
-		assert(inherited_policy_lacks_keys(policy) || inventory->target_count > 0);
+		assert(inherited_policy_lacks_keys(policy) || policy->was_lost || inventory->target_count > 0);
 		assert(!policy->unfilled || (policy->unrestored && policy->awaited));
 		assert(!policy->given_up || !policy->unrestored);
 		assert(map_feature(map, FEATURE_UNFILLED) ||
-			!(policy->unfilled || policy->given_up || policy->emptied));
+			!(policy->unfilled || policy->given_up || policy->emptied || policy->was_lost));
 	}
 	assert(!map->restores->all_unfilled || (map->restores->awaits_restore && map_feature(map, FEATURE_UNFILLED)));
 	for (uint32_t i = 0; i < inventory->feed_count; i++)

@@ -161,6 +161,20 @@ void meta_restore_release_policy(struct cluster_map *map, const char *name, bool
 	policy->emptied = false;
 }
 
+void meta_restore_cancel_filling(struct cluster_map *map, const char *policy)
+{
+	struct restore_table *table = map->restores;
+
+	for (const struct restore_record *at = table->records; at < table->records + table->count; at++) {
+		struct restore_task *tasks = restore_tasks_of(table, at);
+
+		if (at->request.mode != RESTORE_WRITE || at->request.selection.scope != RESTORE_ALL)
+			continue;
+		for (struct restore_task *task = tasks; task < tasks + at->task_count; task++)
+			task->cancelling |= is_running(task) && strcmp(task->source.policy, policy) == 0;
+	}
+}
+
 /* Whether the cluster took the backup after the keys were gone. */
 static bool is_after_loss(
 	const struct cluster_map *map, const struct restore_source *source, const struct inherited_policy *policy)
@@ -180,7 +194,7 @@ static void note_in_inventory(
 	struct inherited_policy *policy = &map->inventory->policies[found - map->inventory->policies];
 	const bool is_complete = part->progress.state == RESTORE_COMPLETE &&
 				 part->progress.counts[RESTORE_REFUSED] == 0 &&
-				 (!policy->emptied || part->epoch > policy->emptied_epoch);
+				 (!policy->emptied || (part->epoch > policy->emptied_epoch && !part->cancelling));
 	const bool is_intact = !is_after_loss(map, &part->source, policy);
 
 	if (is_complete && is_intact &&

@@ -18,5 +18,7 @@ bool meta_restore_check_unused(
 void meta_restore_check(const struct cluster_map *map); /* Asserts the invariants. */
 /* The policy is no longer unrestored: a restore of all its keys is complete, or else the operator has given them up. */
 void meta_restore_release_policy(struct cluster_map *map, const char *name, bool is_restored);
+/* Cancels the parts that are writing all of the policy's keys. One that resumed would skip the rows it has written. */
+void meta_restore_cancel_filling(struct cluster_map *map, const char *policy);
 
 #endif

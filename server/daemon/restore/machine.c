@@ -7,6 +7,7 @@
 
 #include "base/time_units.h"
 #include "policy/map/inventory.h"
+#include "policy/restore/unfilled.h"
 #include "server/node/restore/formats.h"
 #include "server/node/residency.h"
 #include "storage/backup/exclusion_index.h"
@@ -97,6 +98,10 @@ static enum status prepare(struct restore_machine *run)
 		return backup_fail(&run->error, STATUS_NOT_FOUND, "the backup does not have policy %s", source->policy);
 	if (map_feature(run->map, FEATURE_MERGED_EXCLUSIONS) && obeys_only_own_past(run))
 		run->replay.settled = run->replay.policy->base_cut;
+	if (memcmp(run->rules->cluster, run->map->cluster, LINEAGE_ID_SIZE) == 0)
+		run->replay.lost = policy_lost_after_backup(run->map, source->policy, source->backup);
+	if (run->replay.lost != 0 && run->replay.settled >= run->replay.lost)
+		run->replay.settled = run->replay.lost - 1;
 	struct site site;
 	if (!map_site(run->map, run->place, &site) ||
 		(now != NULL && !residency_allows_disk(now, &site, run->encrypts)) ||

@@ -2,6 +2,7 @@
  * server/node/gateway/stages.h, and also run on reactors. */
 #include "base/text.h"
 #include "policy/map/awaited.h"
+#include "policy/map/inventory.h"
 #include "policy/restore/unfilled.h"
 #include "server/node/gateway/at_once.h"
 #include "server/node/subject/request.h"
@@ -64,12 +65,13 @@ static bool is_exempt(const struct message_request *ask)
 	       (ask->operation == OPERATION_TXN && txn_step_resolves(txn_step_kind(ask->txn_step)));
 }
 
-/* The request's policy, or the destination of a subject's move, if that is unfilled. */
+/* The request's policy, or the destination of a subject's move, if that is unfilled. An emptied one counts for LH7. */
 static const struct policy *unfilled_policy_of(const struct cluster_map *map, const struct client_request *request)
 {
 	const struct message_request *ask = &request->message->ask;
 
-	if (policy_is_unfilled(map, request->policy->name))
+	if (policy_is_unfilled(map, request->policy->name) ||
+		(policy_is_emptied(map, request->policy->name) && may_override_hold(map, request)))
 		return request->policy;
 	const struct policy *destination =
 		ask->operation == OPERATION_SUBJECT_JOB ? map_policy_find(map, ask->version) : NULL;
@@ -128,7 +130,11 @@ static __attribute__((noinline)) bool check_while_restoring(const struct node *n
 
 bool restore_check_filled(const struct node *node, struct client_request *request)
 {
-	return !map_has_unfilled_policy(node_map_in_force(node)) || check_while_restoring(node, request);
+	const struct cluster_map *map = node_map_in_force(node);
+
+	if (map->inventory->policy_count > 0 && may_override_hold(map, request))
+		return check_while_restoring(node, request);
+	return !map_has_unfilled_policy(map) || check_while_restoring(node, request);
 }
 
 bool restore_check_key_read(const struct node *node, struct key_read *read)

@@ -185,6 +185,10 @@ static void a_generated_directory_is_spread_unless_it_exists(void **state)
 	assert_true(subject_directory_rules(map, homes, 1, NULL, &fresh));
 	assert_true(subject_directory_rules(map, homes, 1, &fresh, &again));
 	assert_int_equal(again.copies, 3);
+	assert_true(subject_directory_is_generated(map, homes, 1, &old));
+	assert_true(subject_directory_is_generated(map, homes, 1, &fresh));
+	again.store_in.at[--again.store_in.count] = (struct selector){ 0 }; /* The operator narrows it. */
+	assert_false(subject_directory_is_generated(map, homes, 1, &again));
 	strcpy(fresh.name, "directory");
 	assert_int_equal(apply_rules(map, &fresh, 1, NULL, 0).status, STATUS_OK);
 	assert_int_equal(shards_depending_on(map, "eu"), 0);

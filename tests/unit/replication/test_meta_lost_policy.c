@@ -53,7 +53,52 @@ static void test_a_lost_policy_is_unfilled_until_its_own_backup_is_restored(void
 	restore("us", lost); /* A stranger's backup. */
 	assert_true(policy_is_unfilled(map, "us"));
 	restore("us", map);
-	assert_true(inventory_is_empty(map));
+	assert_false(policy_is_unfilled(map, "us") || map_has_lost_policy(map));
+}
+
+static void test_the_version_of_a_loss_outlasts_the_restore(void **state)
+{
+	(void)state;
+	back_up_own_policies();
+	const uint64_t backup = map->id_next - 1;
+
+	assert_int_equal(fence_nodes_of("us").status, STATUS_OK);
+	assert_int_equal(mark_lost("us").status, STATUS_OK);
+	assert_int_not_equal(policy_lost_after_backup(map, "us", backup), 0);
+	const uint64_t version = --map->inventory->policies[0].lost_version;
+
+	add_node(map, "us/us-east-1/c/n9");
+	restore("us", map);
+	map = reopened(map);
+	assert_int_equal(policy_lost_after_backup(map, "us", backup), version);
+	assert_int_equal(policy_lost_after_backup(map, "us", map->id_next), 0);
+	assert_int_equal(policy_lost_after_backup(map, "eu", backup), 0);
+	assert_int_equal(mark_lost("us").status, STATUS_OK); /* It has no newer backup. */
+	assert_int_equal(policy_lost_after_backup(map, "us", backup), version);
+}
+
+static struct change emptying_of(const char *policy)
+{
+	uint32_t count;
+
+	return (struct change){ .kind = CHANGE_SHARD_START_EMPTY,
+		.recovered_shard = map_shards_of(map, map_policy_by_name(map, policy)->id, &count)->id };
+}
+
+static void test_an_emptied_policy_may_hide_holds_and_retained_keys(void **state)
+{
+	(void)state;
+	back_up_own_policies();
+	const struct change emptying = emptying_of("us");
+	struct policy us = *map_policy_by_name(map, "us");
+
+	us.retain_s = 3600;
+	map->restores->has_holds = true;
+	assert_false(policy_may_hide_holds(map, &us) || policy_may_hide_retained_keys(map, &us));
+	assert_int_equal(apply(map, &emptying).status, STATUS_OK);
+	assert_true(policy_may_hide_holds(map, &us) && policy_may_hide_retained_keys(map, &us));
+	give_up("us");
+	assert_false(policy_may_hide_holds(map, &us) || policy_may_hide_retained_keys(map, &us));
 }
 
 static void recover_shard_of(const char *policy)
@@ -124,12 +169,15 @@ static void test_an_emptied_policy_needs_a_later_restore_of_an_earlier_backup(vo
 {
 	(void)state;
 	back_up_own_policies();
-	uint32_t count;
-	const struct change emptying = { .kind = CHANGE_SHARD_START_EMPTY,
-		.recovered_shard = map_shards_of(map, map_policy_by_name(map, "us")->id, &count)->id };
-	const struct restore_change running = begin_restore("us", map, RESTORE_ALL);
+	const struct change emptying = emptying_of("us");
+	struct restore_change running = begin_restore("us", map, RESTORE_ALL);
 
 	assert_int_equal(apply(map, &emptying).status, STATUS_OK);
+	struct restore_task *part = &map->restores->tasks[map->restores->task_count - 1];
+
+	assert_true(part->cancelling);
+	running.task.epoch = part->epoch = map->epoch + 1; /* As if its node had resumed it. */
+	map->epoch++;
 	restore_step(running);
 	map = reopened(map);
 	assert_true(policy_is_emptied(map, "us") && !policy_is_unfilled(map, "us"));
@@ -186,6 +234,8 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		TEST(test_a_lost_policy_is_unfilled_until_its_own_backup_is_restored),
+		TEST(test_the_version_of_a_loss_outlasts_the_restore),
+		TEST(test_an_emptied_policy_may_hide_holds_and_retained_keys),
 		TEST(test_a_lost_home_hides_subjects_only_once_their_directory_is_recovered),
 		TEST(test_a_directory_may_be_recovered_before_its_home_is_marked),
 		TEST(test_an_emptied_policy_needs_a_later_restore_of_an_earlier_backup),

@@ -525,7 +525,8 @@ static void run_random(uint64_t seed, unsigned *accepted, unsigned *refused, uns
 	struct cluster_map *map = cluster(), *other = cluster();
 	map->feature_level = other->feature_level = seed % 3 != 0   ? 1
 						    : seed % 2 != 0 ? 2
-								    : 3; /* Few runs rise unaided. */
+						    : seed % 4 != 0 ? 3
+								    : FEATURE_UNFILLED; /* Few runs rise unaided. */
 	static struct random_change change, again;
 	static struct store store;
 	memset(&store, 0, sizeof(store));

@@ -8,8 +8,14 @@
 
 #include <cmocka.h>
 
+#define CONNECT_TIMEOUT_MS CLIENT_CONNECT_TIMEOUT_MS /* The server has one too. */
+#include "client/client_internal.h"
+#undef CONNECT_TIMEOUT_MS
+
 #include "client/embed.h"
 #include "client/erasure/purge.h"
+#include "client/routing/router_internal.h"
+#include "policy/map/reach.h"
 #include "server/daemon/own_client.h"
 #include "server/node/erasure/demand.h"
 #include "server/node/erasure/erasure.h"
@@ -159,6 +165,20 @@ static void level_1_refuses_before_deleting(void **state)
 	assert_int_equal(outcome(dom_get(own(), text("a/kept"), NULL)), DOM_OK);
 }
 
+/* The client's map is from before the policy got its shards. */
+static void an_outdated_map_does_not_skip_the_deletes(void **state)
+{
+	(void)state;
+	assert_int_equal(outcome(dom_put(own(), text("a/restored"), text("v"), NULL)), DOM_OK);
+	struct cluster_map *map = (struct cluster_map *)client_embed_known(own());
+
+	map->shard_count = 0;
+	own()->router->in_use.epoch = --map->epoch;
+	assert_true(policy_awaits_nodes(map, map_policy_by_name(map, "all")->id));
+	expect_receipt(dom_erase(own(), text("a/restored"), DOM_ERASE_NO_WAIT, NULL), "\"keys_deleted\": 1,");
+	assert_int_equal(outcome(dom_get(own(), text("a/restored"), NULL)), DOM_NOT_FOUND);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -168,6 +188,7 @@ int main(void)
 		cmocka_unit_test_setup(bad_arguments_are_refused, with_cluster),
 		cmocka_unit_test_setup(closing_the_client_ends_a_purge, with_cluster),
 		cmocka_unit_test_setup(level_1_refuses_before_deleting, with_cluster),
+		cmocka_unit_test_setup(an_outdated_map_does_not_skip_the_deletes, with_cluster),
 	};
 	return cmocka_run_group_tests(tests, set_up, tear_down);
 }

@@ -357,10 +357,9 @@ static void exclude(enum exclusion_kind kind, const char *name, uint64_t version
 }
 
 /* The keys, and "@" for each subject, that the exclusions keep, each followed by its new home if it has one. */
-static const char *kept_at(uint64_t version)
+static const char *kept_with(const struct backup_replay_options options)
 {
 	static char rows[512];
-	const struct backup_replay_options options = options_at(version);
 	struct backup_exclusions *set;
 	struct backup_verdict verdict;
 	struct backup_replay *replay;
@@ -389,6 +388,11 @@ static const char *kept_at(uint64_t version)
 	(void)rmdir(shards);
 	assert_int_equal(rmdir(dir), 0);
 	return rows;
+}
+
+static const char *kept_at(uint64_t version)
+{
+	return kept_with(options_at(version));
 }
 
 static void test_erased_keys_stay_erased(void **state)
@@ -462,6 +466,25 @@ static void test_a_later_cluster_erases_whatever_the_clocks_said(void **state)
 	f.rules->lineage.count = 0;
 	f.rules->cluster[0] = 1;
 	assert_string_equal(kept_at(CUT), "a ");
+}
+
+static void test_an_erasure_after_a_loss_counts_although_the_archive_went_on(void **state)
+{
+	(void)state;
+	put(0, "a", "0"), put(0, "b", "0"), put(0, "cust/1/k", "1");
+	mark(0, "cust/1", SUBJECT_OPEN);
+	end_piece(0, UINT64_MAX, START);
+	put(300, "a", NULL), put(400, "a", "again");
+	end_segment(START, 900);
+	f.writer_cluster = f.rules->cluster[0] = 1;
+	exclude(EXCLUSION_KEY, "a", 300, "eu");
+	exclude(EXCLUSION_KEY, "b", 500, "eu");
+	exclude(EXCLUSION_SUBJECT, "cust/1", 600, "eu");
+	struct backup_replay_options options = options_at(900);
+
+	assert_non_null(strstr(kept_with(options), "cust/1/k"));
+	options.lost = 500;
+	assert_string_equal(kept_with(options), "a ");
 }
 
 static void test_erased_subjects_stay_erased(void **state)
@@ -752,6 +775,8 @@ int main(void)
 			test_a_client_excludes_only_the_subjects_of_its_homes, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(
 			test_a_later_cluster_erases_whatever_the_clocks_said, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(
+			test_an_erasure_after_a_loss_counts_although_the_archive_went_on, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_erased_subjects_stay_erased, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_settled_exclusions_are_read_only_for_entries, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(test_a_moving_subject_counts_once, set_up, tear_down),
