@@ -134,7 +134,7 @@ bool receipt_unexcluded(const struct receipt *receipt, struct erase_backups *tar
 	return false;
 }
 
-/* BR2: each home lists the backups from before the subject's last erasure there, so the longest list is whole only if
+/* Each home lists the backups from before the subject's last erasure there, so the longest list is whole only if
  * none is missing. */
 static bool all_have_listed(const struct receipt *receipt, struct bytes target)
 {

@@ -55,7 +55,7 @@ bool alias_lookup_continues(struct alias_lookup *lookup, const struct operation_
 /* The message of a claim or delete whose read of the index row has failed with `why`. Returns `out`. */
 const char *alias_change_failure(const char *why, char out[ROUTER_WHY_MAX]);
 
-/* AL7: the subject's name, in `out`. It is empty unless the entry was made with this alias, and names a subject of the
+/* The subject's name, in `out`. It is empty unless the entry was made with this alias, and names a subject of the
  * binding that has `index_key`. */
 struct bytes alias_entry_subject(const struct cluster_map *map, struct bytes index_key, struct bytes alias,
 	const struct alias_entry *entry, uint8_t out[ALIAS_SEALED_MAX]);

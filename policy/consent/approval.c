@@ -121,7 +121,7 @@ static bool check_owners(const struct cluster_map *map, const struct policy *pol
 	return true;
 }
 
-/* A8: a place must have one region, or it would get the tags and CA of whichever is listed first. */
+/* A place must have one region, or it would get the tags and CA of whichever is listed first. */
 static bool check_regions(const struct cluster_map *map, struct rules_verdict *verdict)
 {
 	for (uint32_t i = 0; i < map->region_count; i++) {
@@ -143,7 +143,7 @@ bool consent_check_form(
 	}
 	if (!check_regions(after, verdict))
 		return false;
-	/* A6: another secret would give other keys to the exact bindings. */
+	/* Another secret would give other keys to the exact bindings. */
 	return !map_has_owned_policy(before) ||
 	       memcmp(before->hash_secret, after->hash_secret, sizeof(after->hash_secret)) == 0 ||
 	       rules_reject(verdict, RULES_CONSENT, RULES_REASON("the hash secret of exact bindings was replaced"));
@@ -169,7 +169,7 @@ bool consent_check_removed_owners(
 		       RULES_REASON("an owner that was removed would have to approve this: ", widening));
 }
 
-/* A7: the check also runs when a move changes state under one statement. Otherwise an administrator could sign a move
+/* The check also runs when a move changes state under one statement. Otherwise an administrator could sign a move
  * that looks abandoned at first, and let meta's leader finish it later. */
 static bool has_same_rules(const struct cluster_map *before, const struct cluster_map *after)
 {

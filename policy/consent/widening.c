@@ -288,7 +288,7 @@ static const struct policy *first_not_owned_by(const struct policy_list *policie
 	return NULL;
 }
 
-/* A12: A9 can take a home out of an owner's sight, so the first home that it does not own needs its approval, however
+/* Rule A9 can take a home out of an owner's sight, so the first home that it does not own needs its approval, however
  * narrow that home is. Otherwise an administrator could bind an empty prefix of an open policy to a closed copy of that
  * policy, and then add any home. check_owner() covers a single holder. */
 static void check_foreign_homes(const struct flow *flow)

@@ -37,7 +37,7 @@ static uint32_t position_of(const struct subject_rows *rows, uint64_t policy)
 	return NO_HOME;
 }
 
-/* K6: an entry that names an owned home is changed only on evidence that K5 admits, or if that home has a tombstone.
+/* An entry that names an owned home is changed only on evidence that K5 admits, or if that home has a tombstone.
  * Returns whether the entry may be taken from the home that it names, on the word of `witness`. */
 static bool entry_may_change(const struct subject_rows *rows, uint32_t witness)
 {

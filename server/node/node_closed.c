@@ -292,7 +292,7 @@ static enum status start(struct node *node, const struct closed_replica *closed,
 	return STATUS_OK;
 }
 
-/* LK3: a replica reopens only after its promises have ended and its log is durable. LK4: it gets a new incarnation, and
+/* LK3: a replica reopens only after its promises have ended and its log is durable. It gets a new incarnation, and
  * new read nonces and forward numbers, so that a late grant or answer is not taken for a new one. */
 enum status closed_reopen(struct node *node, struct closed_replica *closed)
 {

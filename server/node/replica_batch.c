@@ -139,7 +139,7 @@ static void close_engine(struct replica_removal *removal)
 	removal->engine = NULL;
 }
 
-/* RB2: the log goes after the engine. A restart would otherwise find a replica that has forgotten its votes. */
+/* The log goes after the engine. A restart would otherwise find a replica that has forgotten its votes. */
 static void finish_removal(struct node *node, const struct replica_removal *removal)
 {
 	const struct stored_replica *stored = &removal->stored;

@@ -34,7 +34,7 @@ struct replica_batch {
 
 uint32_t replica_batch_count(const struct node *node);
 const struct stored_replica *replica_batch_at(const struct node *node, uint32_t at);
-/* RB1: while this is true, the group gets no other replica here, and its files do not count as gone. */
+/* While this is true, the group gets no other replica here, and its files do not count as gone. */
 bool replica_batch_has(const struct node *node, uint64_t group);
 
 /* Adds the replica to the batch, unless it must wait. The mover asks until it is hosted. `birth` is its first

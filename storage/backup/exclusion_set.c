@@ -343,7 +343,7 @@ static void find_subject_in_homes(struct findings *found, struct hash128 subject
 		found->erased = before_move;
 }
 
-/* W4: a later part has the subject if its last move up to that part's version went there. */
+/* A later part has the subject if its last move up to that part's version went there. */
 static void find_later_copy(struct findings *found, struct hash128 subject)
 {
 	const struct backup_replay_options *replay = found->set->replay;

@@ -1,6 +1,6 @@
 /* `cluster restore --lost`: replaces the lost nodes of a place in a cluster that still serves. See recovery.h.
  *
- * The order of the steps keeps two rules. LJ1: nothing is rebuilt until the lost nodes are fenced. LJ2: a policy with
+ * The order of the steps keeps two rules. Nothing is rebuilt until the lost nodes are fenced. A policy with
  * keys gets empty shards only while it is unfilled. Every step finds its work in the map, so a run can end anywhere. */
 #include <stdio.h>
 #include <string.h>

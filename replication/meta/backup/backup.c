@@ -284,7 +284,7 @@ static bool are_optional(const struct cluster_map *map, struct bytes policies)
 	return !map->backup.run.all;
 }
 
-/* BA15. The backup fails, so that no result claims more than was stored, and a new one takes its other policies. */
+/* The backup fails, so that no result claims more than was stored, and a new one takes its other policies. */
 static void fail_policies(struct cluster_map *map, const struct backup_fail *step, uint64_t now_us)
 {
 	struct backup_state *state = &map->backup;

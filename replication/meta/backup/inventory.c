@@ -97,7 +97,7 @@ static bool is_listed(struct bytes targets, const struct backup_target *target)
 	return false;
 }
 
-/* IV3: another store at the URL of an absent target was created in the mount point of its volume, or is the wrong
+/* Another store at the URL of an absent target was created in the mount point of its volume, or is the wrong
  * volume. It stays if this cluster has backups there, or if it may belong to an ancestor. */
 static void detach_substitute(
 	struct cluster_map *map, const struct absent_target *absent, struct bytes listed, bool is_first_adoption)

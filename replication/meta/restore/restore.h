@@ -12,7 +12,7 @@
 /* RP3: moves or ends the parts whose nodes the change has made unfit. Call it after every change that is taken, before
  * the epoch rises. */
 void meta_restore_observe(struct cluster_map *map, const struct change *change);
-/* RP7: refuses if a running restore uses the target or the policy. One of the two names is NULL. */
+/* Refuses if a running restore uses the target or the policy. One of the two names is NULL. */
 bool meta_restore_check_unused(
 	const struct cluster_map *map, const char *target, const char *policy, struct meta_result *result);
 void meta_restore_check(const struct cluster_map *map); /* Asserts the invariants. */

@@ -49,7 +49,7 @@ const struct policy *restore_listed_home(
 	return now != NULL ? now : listed;
 }
 
-/* W2. The destination writes a move's exclusion, so a node there could forge one. Owners therefore count a move only
+/* The destination writes a move's exclusion, so a node there could forge one. Owners therefore count a move only
  * if the marker in their own backup shows it. */
 static bool move_is_proven(const struct restore_writer *writer, const struct restore_row *row, const char *moved_to)
 {
@@ -98,7 +98,7 @@ static const struct policy *choose_home(struct restore_writer *writer, const str
 	return NULL;
 }
 
-/* A13. The owners of a closed home may never have seen the binding's other homes, unless they own them too. Returns a
+/* The owners of a closed home may never have seen the binding's other homes, unless they own them too. Returns a
  * closed home that `home` is hidden behind in this way from an owner of the restored policy, or NULL. */
 static const struct policy *closed_home_hiding(
 	const struct restore_writer *writer, const struct map_binding *binding, const struct policy *home)

@@ -190,7 +190,7 @@ static void step_proposed(
 
 static const struct pending_type step_type = { .kind = PENDING_INTERNAL, .proposed = step_proposed };
 
-/* LV5: the guard keeps it out of a subject that is not open, whose rows may be a partial copy. */
+/* The guard keeps it out of a subject that is not open, whose rows may be a partial copy. */
 static bool propose(const struct collector_job *job)
 {
 	struct node *node = job->reader.job.node;
@@ -223,7 +223,7 @@ static bool inspected(const struct collector_job *job)
 	upload_tracker_note_size(tracker_of(job->collector), job->inspection.size);
 	if (!job->inspection.has_uploads && !job->superseded)
 		upload_tracker_forget(tracker_of(job->collector), buffer_bytes(job->key));
-	/* LV16: another job may have ended the erasure, and a log entry would bring its key back. */
+	/* Another job may have ended the erasure, and a log entry would bring its key back. */
 	if (job->inspection.erases && !has_erasure_row(driver_engine(job->collector->hosted->driver), job->key))
 		return false;
 	return job->inspection.parts == NULL || propose(job);
@@ -293,7 +293,7 @@ static void start_job(struct node *node, struct collector *collector, struct buf
 
 /* --- scheduling --------------------------------------------------------------------------------------------- */
 
-/* LV4: rows of a key that does not live here may be a partial copy. */
+/* Rows of a key that does not live here may be a partial copy. */
 static void check_next_key(struct node *node, struct collector *collector)
 {
 	const struct cluster_map *map = node_map_in_force(node);

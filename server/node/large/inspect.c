@@ -141,7 +141,7 @@ static enum status pack_collection(struct inspector *inspector, const struct fou
 	const enum status status = delete_chunks(inspector, upload->id, &cursor, parts);
 	if (status != STATUS_OK && status != STATUS_END)
 		return status;
-	/* LV3: only a pass from the first chunk, after the uploader was shut out, shows that none is left. */
+	/* Only a pass from the first chunk, after the uploader was shut out, shows that none is left. */
 	if (status == STATUS_END && upload->collecting && upload->cursor == 0) {
 		large_pack_part(parts, TXN_DELETE, &row, 0, none);
 		return STATUS_OK;

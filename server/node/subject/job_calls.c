@@ -71,7 +71,7 @@ static bool serves_feeds(const struct job *job)
 	return node_map_in_force(job->runner->node)->feed_count > 0;
 }
 
-/* J3: the command is applied only if neither the marker nor the job row has changed. An erasure may have replaced the
+/* The command is applied only if neither the marker nor the job row has changed. An erasure may have replaced the
  * job.
  *
  * J9: the command carries the map epoch at which the job was loaded. If the shard's hash range has left and come back

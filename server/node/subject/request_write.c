@@ -225,7 +225,7 @@ static bool cancels(const struct hosted *hosted, struct bytes asked_row, struct 
 }
 
 /* Turns the command that met a move into one that replaces it with a move to the present home. The runner then discards
- * any copy. J12: it expects the version of that move's row, so that it cannot replace an erasure. */
+ * any copy. It expects the version of that move's row, so that it cannot replace an erasure. */
 static void cancel_move(
 	struct node *node, struct hosted *hosted, uint64_t token, struct bytes job_key, uint64_t job_version)
 {

@@ -151,7 +151,7 @@ static enum status check_data(
 	struct unpacker parts;
 	struct txn_part part;
 
-	/* FQ11: a subject opens only once this shard knows the source's newest feed, so that a feed that has its
+	/* A subject opens only once this shard knows the source's newest feed, so that a feed that has its
 	 * departure gets its arrival. */
 	if (step->kind == SUBJECT_STEP_OPEN && step->home >= map->id_next)
 		return STATUS_STALE_MAP;

@@ -38,7 +38,7 @@ void archive_check(const struct driver *driver)
 	const struct archive_marks *marks = archive->marks;
 
 	assert(!archive->holding || archive->cut != 0);
-	assert(!archive->effects.dirty); /* BA1: the effects were stored with their batch. */
+	assert(!archive->effects.dirty); /* The effects were stored with their batch. */
 	if (marks == NULL) {
 		assert(archive->effects.count == 0);
 		return;

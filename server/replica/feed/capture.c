@@ -216,7 +216,7 @@ static void capture_claim(struct feed_batch *capture, const struct command_guard
 			queue_row(capture, queues->at[i].id, guard->marker, &row);
 }
 
-/* FQ15: the writes of a subject that is created again must have higher positions than its erasure in another home. The
+/* The writes of a subject that is created again must have higher positions than its erasure in another home. The
  * ID comes from a client, so it may move this shard's versions only as far as clocks may differ. Each may
  * be a second off the majority's before it is corrected. */
 uint32_t feed_screen_claims(struct driver *driver, uint32_t count, struct node_time time, enum status *refusal)

@@ -33,7 +33,7 @@ static bool commits_at(const struct txn_piece *piece, uint64_t version)
 
 /* --- preparing ---------------------------------------------------------------------------------------------- */
 
-/* T15: the counter stays within 64 bits whichever of its prepared additions commit, in any order. A counter that has
+/* The counter stays within 64 bits whichever of its prepared additions commit, in any order. A counter that has
  * expired takes no further ones, so that it can be deleted. Nor does a preserved one (LH1): the addition that is
  * prepared may create it, and this one would then overwrite it. */
 static enum status check_sharing(struct driver *driver, struct change_record *change, struct bytes key, int64_t amount)

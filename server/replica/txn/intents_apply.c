@@ -381,7 +381,7 @@ static enum status intents_end_prepare(struct driver *driver, struct change_reco
 	if (!change->command.retry || step.kind != TXN_STEP_PREPARE ||
 		(status != STATUS_CONFLICT && status != STATUS_TXN_ABORTED))
 		return STATUS_OK;
-	/* T4: a refused retry leaves a tombstone. The first copy may still arrive, and by then the session may have
+	/* A refused retry leaves a tombstone. The first copy may still arrive, and by then the session may have
 	 * been evicted. Without room for a tombstone, or with one from the future that could not be dropped, the
 	 * refusal is not final. */
 	if (step.start_us <= now_us(change) + TXN_AHEAD_MAX_US &&
