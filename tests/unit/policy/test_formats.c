@@ -377,7 +377,7 @@ static void test_map_with_inventory(void **state)
 	FILL(map->lineage.at, map->lineage.count, { "a", "first", 11, 12, 13 });
 	FILL(inventory->targets, inventory->target_count, { "u", "file:///u", { "us" }, "print", "identity" });
 	FILL(inventory->policies, inventory->policy_count,
-		{ "p", 1, true, true, false, true, "a", false, false, false, 0, 0 });
+		{ .name = "p", .holders = 1, .unrestored = true, .begun = true, .is_home = true, .cluster = "a" });
 	FILL(inventory->feeds, inventory->feed_count, { { FEED }, "p" });
 	FILL(inventory->removed.at, inventory->removed.count,
 		{ "r", "print", "identity", "history", 15, 16, 19, true });
@@ -392,6 +392,9 @@ static void test_map_with_inventory(void **state)
 	map->lineage.count = 0;
 	map->restores->awaits_restore = map->restores->all_unfilled = false;
 	map->restores->has_lost_policy = true;
+	inventory->policies[0].was_lost = true;
+	inventory->policies[0].lost_backup = 22;
+	inventory->policies[0].lost_version = 23;
 	golden_check("map-with-lost-policy", &map_block_format, &block, false);
 }
 

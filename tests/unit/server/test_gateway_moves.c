@@ -452,6 +452,24 @@ static void test_a_scan_must_know_the_range_of_its_shard(void **state)
 	assert_int_equal(stale, STATUS_STALE_MAP);
 }
 
+/* A version holds the key's write date, from which its retention counts. */
+static void test_a_client_cannot_choose_a_version(void **state)
+{
+	(void)state;
+	const struct map_shard *shard = shard_of("a", "dated/k");
+	struct txn_part part = putting("dated/k", "v");
+	struct message_request ask = { .operation = OPERATION_TXN, .client = 8, .sequence = 1 };
+
+	ask.value = TXN(part).value;
+	assert_int_equal(direct_call(shard, ask)->status, STATUS_OK);
+	part.version = 9;
+	ask.value = TXN(part).value;
+	ask.sequence++;
+	assert_int_equal(direct_call(shard, ask)->status, STATUS_INVALID);
+	ask.restore_version = 1;
+	assert_int_not_equal(direct_call(shard, ask)->status, STATUS_OK);
+}
+
 static void test_finished_binding_changes_leave_few_fences(void **state)
 {
 	(void)state;
@@ -520,6 +538,7 @@ int main(void)
 		cmocka_unit_test(test_records_stay_in_their_policy_and_answer_when_the_keys_return),
 		cmocka_unit_test(test_a_write_that_its_move_would_miss_is_refused),
 		cmocka_unit_test(test_a_scan_must_know_the_range_of_its_shard),
+		cmocka_unit_test(test_a_client_cannot_choose_a_version),
 		cmocka_unit_test(test_finished_binding_changes_leave_few_fences),
 		cmocka_unit_test(test_a_fenced_key_is_not_read),
 		cmocka_unit_test(test_a_fenced_write_is_refused_at_once_unless_it_is_a_retry),

@@ -13,7 +13,7 @@
 #include "server/daemon/telemetry/shell_metrics.h"
 #include "server/node/counts.h"
 
-enum { SERIES_MAX = 3100, REGIONS = 10, POLICIES = 20 };
+enum { SERIES_MAX = 3200, REGIONS = 10, POLICIES = 20 };
 
 static void take(struct histogram *histogram)
 {

@@ -76,7 +76,8 @@ static void test_malformed_guards(void **state)
 	}
 }
 
-static void test_only_a_job_may_choose_versions(void **state)
+/* The gateway refuses such parts from anyone else. */
+static void test_a_job_and_a_restore_may_choose_versions(void **state)
 {
 	(void)state;
 	uint8_t parts[64];
@@ -87,7 +88,7 @@ static void test_only_a_job_may_choose_versions(void **state)
 	txn_part_pack(&(struct txn_part){ .kind = TXN_PUT, .key = command.key, .version = 9 }, &packer);
 	command.kind = COMMAND_TXN;
 	command.value = pack_result(&packer);
-	assert_int_equal(command_decode(encode(&command), &decoded), STATUS_CORRUPT);
+	assert_int_equal(command_decode(encode(&command), &decoded), STATUS_OK);
 	command.guard.kind = GUARD_SILENT;
 	assert_int_equal(command_decode(encode(&command), &decoded), STATUS_OK);
 }
@@ -122,7 +123,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_a_claim_writes_two_keys),
 		cmocka_unit_test(test_malformed_guards),
-		cmocka_unit_test(test_only_a_job_may_choose_versions),
+		cmocka_unit_test(test_a_job_and_a_restore_may_choose_versions),
 		cmocka_unit_test(test_a_subject_with_and_without_a_trace),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
