@@ -172,13 +172,19 @@ static bool page_arrived(struct alias_lookup *lookup, const struct operation_mac
 		refuse_hints(lookup, false, now_ns, next);
 		return true;
 	}
+	const uint64_t wall_us = router_start_us(operation->router, operation->target.shard, now_ns);
+
 	for (uint32_t i = 0; i < page->row_count; i++) {
-		/* A later row may be that of a restore which has not won the index row, and never will. */
-		if (bytes_equal(page->rows[i].value, lookup->alias) && page->rows[i].version <= lookup->hint.claimed) {
-			*reply = confirm(lookup, page, operation->target.policy, page->rows[i].version);
+		const struct reply_row *row = &page->rows[i];
+
+		/* A later row may be that of a restore which has not won the index row, and never will. An expired row
+		 * may be one that a legal hold preserves, although the directory has released the alias. */
+		if (bytes_equal(row->value, lookup->alias) && row->version <= lookup->hint.claimed &&
+			(row->expires_us == 0 || row->expires_us > wall_us)) {
+			*reply = confirm(lookup, page, operation->target.policy, row->version);
 			return false;
 		}
-		last = page->rows[i].key;
+		last = row->key;
 	}
 	if (page->more && last.size == sizeof(lookup->last_key)) {
 		*next = list_aliases(lookup, now_ns);

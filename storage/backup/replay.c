@@ -468,16 +468,17 @@ static bool is_stored(const struct backup_replay *replay, const struct backup_re
 	return record->kind == BACKUP_RECORD_PUT;
 }
 
-/* Sets row->preserved for a subject's key with an expiry time. */
+/* Sets row->preserved for a subject's key or alias with an expiry time. */
 static enum status check_preserved(struct backup_replay *replay, struct backup_row *row)
 {
 	uint8_t key[LARGE_KEY_SIZE];
 	struct backup_record hold;
 
-	if (!replay->has_holds || row->preserved || row->expires_us == 0 || key_is_internal(row->key))
+	if (!replay->has_holds || row->preserved || row->expires_us == 0 ||
+		(key_is_internal(row->key) && large_row_of(row->key) != LARGE_ROW_ALIAS))
 		return STATUS_OK;
-	const enum status status = backup_scratch_get(
-		replay->scratch, subject_hold_key(subject_shape_of(row->subject.binding), row->key, key), &hold);
+	const enum status status = backup_scratch_get(replay->scratch,
+		subject_hold_key(subject_shape_of(row->subject.binding), key_owner(row->key), key), &hold);
 
 	row->preserved =
 		status == STATUS_OK && is_stored(replay, &hold) && replay->options.formats->hold_preserves(hold.value);

@@ -155,6 +155,26 @@ static bool has_space(struct restore_writer *writer, const struct restore_batch 
 	       restore_predict_space(writer, (struct outage_group){ batch->alias->directory, 0 }) == STATUS_OK;
 }
 
+static bool has_ended(const struct restore_writer *writer, uint64_t expires_us)
+{
+	return expires_us != 0 && expires_us <= writer->port->moment.wall_us;
+}
+
+/* An alias that has expired gets no index row. Its text row stays only as long as a legal hold preserves it. */
+static struct alias_outcome keep_text(struct restore_writer *writer, struct restore_batch *batch, uint64_t version)
+{
+	const struct restore_alias *alias = batch->alias;
+
+	if (version != 0 && alias->written == 0)
+		writer->progress->counts[RESTORE_UNCHANGED]++;
+	else if (alias->written == 0 && writer->request->mode == RESTORE_WRITE)
+		return has_space(writer, batch) ? change_text(writer, batch, TXN_PUT)
+						: (struct alias_outcome){ .next = ALIAS_NO_SPACE };
+	else
+		restore_count_written(writer, false, &alias->row);
+	return (struct alias_outcome){ .next = ALIAS_COUNTED };
+}
+
 /* Every read has an answer. `taken`: another binding has the alias. */
 static struct alias_outcome reconcile_alias(struct restore_writer *writer, struct restore_batch *batch, bool taken)
 {
@@ -169,6 +189,8 @@ static struct alias_outcome reconcile_alias(struct restore_writer *writer, struc
 			  entry.subject == batch->route.hash.low;
 	if (ours && entry.claimed == alias->claimed && (version == 0 || taken))
 		return change_index(writer, batch, 0);
+	if (text->status != STATUS_POLICY_MISMATCH && has_ended(writer, alias->expires_us))
+		return keep_text(writer, batch, version);
 	if (text->status == STATUS_POLICY_MISMATCH || (version == 0 && alias->claimed != 0)) {
 		batch->ticket = alias->text_ticket;
 		return (struct alias_outcome){ ALIAS_ROUTE_AGAIN, text };
@@ -219,6 +241,8 @@ struct alias_outcome restore_alias_continue(struct restore_writer *writer, struc
 	if (alias->stage == WRITING_INDEX)
 		return restore_alias_read(writer, batch);
 	alias->written = write->version;
+	if (has_ended(writer, alias->expires_us))
+		return keep_text(writer, batch, alias->written);
 	return change_index(writer, batch, alias->written);
 }
 
@@ -248,10 +272,6 @@ enum status restore_alias_start(
 
 	if (refusal != NULL) {
 		restore_count_refused(writer, row, "%s", refusal);
-		return STATUS_OK;
-	}
-	if (row->expires_us != 0 && row->expires_us <= writer->port->moment.wall_us) { /* It may be routed again. */
-		writer->progress->counts[RESTORE_EXPIRED]++;
 		return STATUS_OK;
 	}
 	struct restore_batch *batch = restore_batch_new(route, writer->ticket.id);

@@ -55,6 +55,9 @@ bool check_list_alias(struct check_session *session, struct bytes key, const str
 	struct alias_entry entry;
 	struct subject row;
 
+	/* The two rows of an alias expire separately, and a legal hold preserves only the text row. */
+	if (stored->expires_us != 0 && stored->expires_us <= node_time(session->node).wall_us)
+		return false;
 	if (key_is_alias_row(key) && subject_of_key(map, key, &row) == SUBJECT_KEY_USER) {
 		alias.hash = alias_stored_hash(map, alias_token(map, alias_row_digest(key)));
 		alias.subject = row.hash.low;

@@ -154,7 +154,9 @@ enum status holds_preserve(
 	*preserved = is_retained(driver, key, version);
 	if (*preserved)
 		return guard_is_marker_key(key) ? spare_tombstone(driver, overlay, key, preserved) : STATUS_OK;
-	const enum status status = key_is_internal(key) ? STATUS_OK : level_of_key(driver, overlay, key, &level);
+	if (key_is_internal(key) && !key_is_alias_row(key))
+		return STATUS_OK;
+	const enum status status = level_of_key(driver, overlay, key_owner(key), &level);
 
 	*preserved = level == HOLD_PRESERVES;
 	return status;

@@ -26,6 +26,7 @@ static struct {
 	uint64_t now_ns;
 	uint64_t hint_epoch, hint_home, page_epoch; /* Of the next hint, and of the next page's sender. */
 	uint32_t hint_generation;
+	uint64_t expires_us; /* Of the next text row. */
 } script;
 
 static void begin_with(uint8_t level, uint64_t recovered_home)
@@ -40,7 +41,7 @@ static void begin_with(uint8_t level, uint64_t recovered_home)
 	free(script.operation.router);
 	script.operation.router = router_blank("eu/ie/eu-west-1");
 	assert_int_equal(world_learn(script.operation.router, map), STATUS_OK);
-	script.now_ns = script.hint_epoch = script.page_epoch = script.hint_generation = 0;
+	script.now_ns = script.hint_epoch = script.page_epoch = script.expires_us = script.hint_generation = 0;
 	script.hint_home = HINTED_HOME;
 	script.operation.spec = (struct operation_spec){ .operation = OPERATION_ALIAS_GET,
 		.level = READ_NEAREST,
@@ -106,7 +107,9 @@ static bool give_row(const char *alias, uint64_t version, bool more)
 {
 	uint8_t key[LARGE_KEY_SIZE];
 	const struct txn_part text = alias_row_part(TXN_PUT, bytes_text(alias), bytes_text(SUBJECT), key);
-	const struct reply_row row = { .key = text.key, .value = text.value, .version = version };
+	const struct reply_row row = {
+		.key = text.key, .value = text.value, .version = version, .expires_us = script.expires_us
+	};
 	const struct operation_spec *spec = &script.operation.spec;
 
 	assert_int_equal(spec->operation, OPERATION_ALIAS_LIST);
@@ -190,6 +193,19 @@ static void test_only_the_directory_decides_an_unconfirmed_hint(void **state)
 		assert_true(finish(failures[i], NULL));
 		expect_last_index_read();
 	}
+}
+
+static void test_an_expired_text_row_confirms_nothing(void **state)
+{
+	(void)state;
+	for (uint64_t wall_us = 99; wall_us <= 100; wall_us++) {
+		begin_with(FEATURE_HOLDS, 0);
+		router_set_clock(script.operation.router, wall_us, 0);
+		script.expires_us = 100;
+		assert_true(give_hint(ALIAS, SUBJECT));
+		assert_int_equal(give_page(ALIAS, false), wall_us == script.expires_us);
+	}
+	expect_last_index_read();
 }
 
 static void test_text_row_after_the_claim_confirms_nothing(void **state)
@@ -287,6 +303,7 @@ int main(void)
 		TEST(test_confirmed_answer_has_the_text_rows_home_and_version),
 		TEST(test_only_the_directory_decides_an_unconfirmed_hint),
 		TEST(test_text_row_after_the_claim_confirms_nothing),
+		TEST(test_an_expired_text_row_confirms_nothing),
 		TEST(test_forged_hint_is_not_followed),
 		TEST(test_silent_home_and_directory_take_turns),
 		TEST(test_recovery_voids_the_hints_that_it_can_falsify),
