@@ -196,10 +196,11 @@ static enum status find_protection(
 	return status;
 }
 
-/* Chunks are deleted only once no value refers to them, and claiming an alias again removes nothing. */
+/* Chunks are deleted only once no value refers to them. Claiming an alias again removes it only with an expiry time. */
 static bool may_remove_data(const struct txn_part *part)
 {
-	return !key_is_internal(part->key) || (key_is_alias_row(part->key) && part->kind == TXN_DELETE);
+	return !key_is_internal(part->key) ||
+	       (key_is_alias_row(part->key) && (part->kind == TXN_DELETE || part->expires_us != 0));
 }
 
 /* A command that expects another version of a preserved key is left to its handler, so that it conflicts as usual. */
