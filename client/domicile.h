@@ -208,7 +208,7 @@ DOM_MUST dom_call *dom_cas(
  * read and write access, and feature level 4. For no bounds, pass INT64_MIN and INT64_MAX.
  *
  * DOM_OK: row 0 has the sum. DOM_OUT_OF_BOUNDS: the sum would be below `min`, above `max` or overflow, so nothing was
- * changed, and row 0 has the current value. DOM_INVALID: the value is not such an integer. */
+ * changed, and row 0 has the current value. DOM_INVALID with the key in row 0: its value is no such integer. */
 DOM_MUST dom_call *dom_add(
 	dom_client *client, dom_bytes key, int64_t amount, int64_t min, int64_t max, const dom_options *options);
 DOM_API int64_t dom_call_counter(const dom_call *call); /* The value of row 0 as a number; 0 if it is not a counter. */
@@ -321,11 +321,11 @@ DOM_MUST dom_call *dom_txn_check(dom_txn *txn, const dom_options *options);
  * must lie within one subject or {tag}, and the range has no cursor or home. With limit 0 the call has all rows, or is
  * DOM_TOO_LARGE above DOM_TXN_KEYS_MAX or DOM_TXN_BYTES_MAX. Needs the read right on the whole prefix, and level 5.
  *
- * The transaction is not changed. Pass dom_call_condition to dom_txn_expect_range, and the commit fails if a key has
- * entered, left or changed in what was read; row 0 then has the prefix. The bytes contain keys. */
+ * Each call reads anew, and changes nothing. Pass dom_call_condition, which contains keys, to dom_txn_expect_range. The
+ * commit then fails if a key has entered, left or changed in what was read; row 0 then has the prefix. */
 DOM_MUST dom_call *dom_txn_scan(const dom_txn *txn, const dom_range *range, const dom_options *options);
-DOM_API dom_bytes dom_call_condition(const dom_call *call);
-DOM_API void dom_txn_expect_range(dom_txn *txn, dom_bytes condition);
+DOM_API dom_bytes dom_call_condition(const dom_call *call);	      /* `data` is NULL unless a scan has succeeded. */
+DOM_API void dom_txn_expect_range(dom_txn *txn, dom_bytes condition); /* NULL `data`: the commit is DOM_INVALID. */
 /* Deletes a prefix or range: expects what a finished dom_txn_scan has read, and deletes each of its rows. */
 DOM_API void dom_txn_delete_scanned(dom_txn *txn, const dom_call *scan);
 /* After dom_txn_check has failed for a transaction with ranges: reads all that it expects again, as of one instant,

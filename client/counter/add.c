@@ -41,6 +41,9 @@ static void add_finished(
 	} else if (!action->answered || (action->status != STATUS_OK && !refused)) {
 		call_end(call, action->status, run->operation.text);
 	} else if (refused && reply->row_count == 0) {
+		const bool kept = call_set_value(call, bytes_of(NULL, 0), 0); /* The row names the key. */
+
+		assert(kept);
 		call_end(call, STATUS_INVALID, addition_not_integer);
 	} else {
 		const bool kept = keep_counter(call, reply);

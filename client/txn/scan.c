@@ -187,6 +187,11 @@ static enum status take_page(struct dom_call *call, const struct message_reply *
 	const enum status status = merge_page(call, page, &range, &last, why);
 	const bool is_cut = page->more || is_full(call);
 
+	if (status == STATUS_INVALID && *why == addition_not_integer &&
+		!call_copy_row(call, &(struct call_row){ .key = last })) {
+		*why = NULL;
+		return STATUS_NO_MEMORY;
+	}
 	if (status != STATUS_OK)
 		return status;
 	*why = "the node's reply is malformed";
@@ -449,7 +454,9 @@ dom_bytes dom_call_condition(const dom_call *call)
 {
 	const struct txn_scan *scan = finished_scan(call);
 
-	return scan != NULL ? (dom_bytes){ scan->conditions.data, scan->conditions.size } : (dom_bytes){ 0 };
+	if (scan == NULL)
+		return (dom_bytes){ 0 };
+	return scan->is_empty ? (dom_bytes){ "", 0 } : (dom_bytes){ scan->conditions.data, scan->conditions.size };
 }
 
 void dom_txn_expect_range(dom_txn *txn, dom_bytes condition)
@@ -467,8 +474,8 @@ void dom_txn_expect_range(dom_txn *txn, dom_bytes condition)
 		else if (txn->status == DOM_OK && !append_part(&txn->scans, &part))
 			txn_builder_refuse(txn, DOM_NO_MEMORY, "out of memory for the transaction");
 	}
-	if (parts.bad && txn->status == DOM_OK)
-		txn_builder_refuse(txn, DOM_INVALID, "the condition is not one that dom_call_condition gave");
+	if ((parts.bad || condition.data == NULL) && txn->status == DOM_OK)
+		txn_builder_refuse(txn, DOM_INVALID, "the condition is not that of a dom_txn_scan that has succeeded");
 }
 
 void dom_txn_delete_scanned(dom_txn *txn, const dom_call *call)

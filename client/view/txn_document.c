@@ -407,6 +407,9 @@ static bool parse_condition(struct parser *parser, const json_t *item)
 	struct txn_range range;
 	struct txn_part part;
 
+	if (bytes_equal(
+		    bytes_of(json_string_value(item), json_string_length(item)), bytes_text(TXN_DOCUMENT_NO_CONDITION)))
+		return true;
 	if (!keep(parser, item, true, "condition", &condition))
 		return false;
 	for (unpack_init(&parts, condition); txn_part_next(&parts, &part);) {
@@ -420,7 +423,7 @@ static bool parse_condition(struct parser *parser, const json_t *item)
 		else
 			document->parts[document->count++] = part;
 	}
-	return (!parts.bad && (condition.size == 0 || document->count > first)) ||
+	return (!parts.bad && document->count > first) ||
 	       reject(parser, STATUS_INVALID, "this is not the \"condition\" that a scan returned");
 }
 

@@ -7,6 +7,9 @@
 
 enum { TXN_DOCUMENT_KEYS_MAX = 10000 /* In each list. */, TXN_DOCUMENT_RANGES_MAX = 100, TXN_DOCUMENT_WHY_MAX = 320 };
 
+/* The "condition" of a scan whose bounds exclude every key. An empty one is refused, as a variable that was not set. */
+#define TXN_DOCUMENT_NO_CONDITION "none"
+
 struct txn_document {
 	/* Expectations, puts, deletes, then additions. The keys of a read are expectations of 0, and the parts of a
 	 * scan are its pending writes. */

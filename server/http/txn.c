@@ -11,6 +11,7 @@
 #include "client/subject/alias.h"
 #include "client/txn/scan.h"
 #include "client/txn/txn.h"
+#include "client/txn/written.h"
 #include "client/view/json.h"
 #include "client/view/txn_document.h"
 #include "server/http/http_internal.h"
@@ -155,25 +156,37 @@ static void print_scan(void *arg)
 	}
 	json_t *result = json_envelope("KeySet", asked->cluster, items);
 	set(result, "condition",
-		condition.size > 0 ? json_bytes_base64(condition.data, condition.size) : json_string(""));
+		condition.size > 0 ? json_bytes_base64(condition.data, condition.size)
+				   : json_string(TXN_DOCUMENT_NO_CONDITION));
 	asked->result = http_json(result);
 }
 
-static void print_result(void *arg)
+static void print_written(void *arg)
+{
+	struct txn_request *asked = arg;
+	const struct txn_writes writes = { asked->deleted, asked->deleted_count, asked->document.parts,
+		asked->document.count };
+	size_t count;
+	struct bytes *keys = txn_written_keys(&writes, &count);
+
+	if (keys == NULL)
+		return;
+	json_t *items = json_array();
+	for (size_t i = 0; i < count; i++)
+		json_array_append_new(items, new_item(keys[i], asked->call, 0));
+	free(keys);
+	asked->result = http_json(json_envelope("KeySet", asked->cluster, items));
+}
+
+static void print_read(void *arg)
 {
 	struct txn_request *asked = arg;
 	const dom_call *call = asked->call;
 	json_t *items = json_array();
 
-	for (uint32_t i = 0; i < asked->deleted_count; i++)
-		for (size_t row = 0; row < dom_call_rows(asked->deleted[i]); row++)
-			json_array_append_new(items, new_item(row_key(asked->deleted[i], row), call, 0));
 	for (uint32_t i = 0; i < asked->document.count; i++) {
-		const struct txn_part *part = &asked->document.parts[i];
-		if (asked->write && part->kind == TXN_EXPECT)
-			continue;
-		json_t *item = new_item(part->key, call, asked->write ? 0 : i);
-		if (!asked->write && dom_call_version(call, i) != 0) {
+		json_t *item = new_item(asked->document.parts[i].key, call, i);
+		if (dom_call_version(call, i) != 0) {
 			const dom_bytes value = dom_call_value(call, i);
 			set_data(item, "value", "value_b64", bytes_of(value.data, value.size));
 			set(item, "expires_at", json_time_us((uint64_t)dom_call_expires_ms(call, i) * 1000));
@@ -224,8 +237,10 @@ static void answer_items(struct txn_request *asked)
 		size += ITEM_SIZE + asked->document.parts[i].key.size +
 			(asked->write ? 0 : dom_call_value(asked->call, i).size);
 	snprintf(asked->cluster, sizeof(asked->cluster), "%s", client_embed_known(asked->http->client)->name);
-	if (asked->write || may_offload(asked, size))
-		run_job(asked, size, scans ? print_scan : print_result, on_printed);
+	if (asked->write)
+		run_job(asked, size, print_written, on_printed);
+	else if (may_offload(asked, size))
+		run_job(asked, size, scans ? print_scan : print_read, on_printed);
 	else
 		refuse_busy(asked);
 }
@@ -248,6 +263,15 @@ static void answer_out_of_bounds(const struct txn_request *asked, const dom_call
 
 	set_data(error, "key", "key_b64", key);
 	http_answer_json(asked->http, asked->visit, 409, error);
+}
+
+static void answer_invalid_key(const struct txn_request *asked, const dom_call *call)
+{
+	json_t *error =
+		http_error("DOM-K004", "invalid request", dom_call_message(call), "see docs/guides/transactions.md");
+
+	set_data(error, "key", "key_b64", row_key(call, 0));
+	http_answer_json(asked->http, asked->visit, 400, error);
 }
 
 /* The key or prefix that a failure is about. */
@@ -320,6 +344,8 @@ static void on_done(dom_call *call, void *arg)
 		answer_conflict(asked, call, key);
 	else if (asked->visit && status == DOM_OUT_OF_BOUNDS)
 		answer_out_of_bounds(asked, call, key);
+	else if (asked->visit && status == DOM_INVALID && row_key(call, 0).size > 0)
+		answer_invalid_key(asked, call);
 	else if (asked->visit && status == DOM_TOO_LARGE)
 		refuse_too_large(asked->http, asked->visit, dom_call_message(call));
 	else if (asked->visit && current_range(asked) != NULL)

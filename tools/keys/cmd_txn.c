@@ -13,6 +13,7 @@
 #include "tools/cli/session.h"
 #include "client/txn/scan.h"
 #include "client/txn/txn.h"
+#include "client/txn/written.h"
 #include "client/view/judge.h"
 #include "client/view/txn_document.h"
 #include "tools/cli/subject_home.h"
@@ -254,6 +255,15 @@ static int failed(struct txn_call *call)
 		free(text);
 		return code;
 	}
+	if ((status == DOM_INVALID || status == DOM_OUT_OF_BOUNDS) && dom_call_rows(call->call) > 0) {
+		const dom_bytes key = dom_call_key(call->call, 0);
+		char *text = form_encode(form_of(invocation, "key-format"), bytes_of(key.data, key.size));
+		const int code = fail(invocation, error_code_of(status, false), what, NULL, "%s: %s", text,
+			dom_call_message(call->call));
+
+		free(text);
+		return code;
+	}
 	if (status == DOM_RESIDENCY_REFUSED && session_refresh(&call->session) == EXIT_OK && judged(call, &judgement))
 		return fail(invocation, judgement.code, what, judgement.cure, "%s", judgement.reason);
 	if (status == DOM_UNKNOWN_OUTCOME)
@@ -278,18 +288,16 @@ static json_t *written_item(const struct txn_call *call, struct bytes key)
 static int print_written(const struct txn_call *call)
 {
 	const struct invocation *invocation = call->session.invocation;
+	const struct txn_writes writes = { call->deleted, call->document.range_count, call->parts, call->count };
+	size_t count;
+	struct bytes *keys = txn_written_keys(&writes, &count);
+
+	if (keys == NULL)
+		return fail(invocation, "DOM-X001", "out of memory", NULL, "the transaction was applied");
 	json_t *items = json_array(), *version = json_id(dom_call_version(call->call, 0));
-
-	for (uint32_t i = 0; i < call->document.range_count; i++) {
-		for (size_t row = 0; row < dom_call_rows(call->deleted[i]); row++) {
-			const dom_bytes key = dom_call_key(call->deleted[i], row);
-
-			json_array_append_new(items, written_item(call, bytes_of(key.data, key.size)));
-		}
-	}
-	for (uint32_t i = 0; i < call->count; i++)
-		if (call->parts[i].kind != TXN_EXPECT)
-			json_array_append_new(items, written_item(call, call->parts[i].key));
+	for (size_t i = 0; i < count; i++)
+		json_array_append_new(items, written_item(call, keys[i]));
+	free(keys);
 	if (dom_call_degraded(call->call))
 		fputs("degraded: one replica is unavailable; this write is stored on the other and acknowledged by the "
 		      "witness\n",

@@ -112,6 +112,8 @@ func (r *reply) failure(ctx context.Context) error {
 		e.Key, e.Version = r.key(0), uint64(r.result.version)
 	case ErrOutOfBounds:
 		e.Key, e.Counter = r.key(0), r.counter()
+	case ErrInvalid:
+		e.Key = r.key(0)
 	case ErrCancelled, ErrUnknownOutcome:
 		e.cause = ctx.Err()
 	}

@@ -50,7 +50,7 @@ type Error struct {
 	Status       Status
 	Message      string
 	MaybeApplied bool            // The operation may have changed data, or may yet do so.
-	Key          string          // The key, prefix or alias of a transaction's ErrConflict, or of ErrOutOfBounds.
+	Key          string          // The key, prefix or alias at fault, if known: for ErrConflict or a refused Add.
 	Version      uint64          // After ErrConflict, the key's current version; 0 if it is absent.
 	Counter      int64           // After ErrOutOfBounds, the counter's current value.
 	Receipt      json.RawMessage // The incomplete receipt of an erasure, or nil.

@@ -20,13 +20,16 @@ const (
 	aliasReleased = -1
 )
 
-// A Txn is one run of a transaction function. Its reads are strong and repeatable, and see its own writes. Writes stay
-// in the process until the commit, which also reports their errors. It is safe for concurrent use.
+// A Txn is one run of a transaction function. Its reads are strong, and see its own writes. Get reads a key once, but
+// Scan may show a later state than an earlier read. Such a run never commits. Writes stay in the process until the
+// commit, which also reports their errors. It is safe for concurrent use.
 type Txn struct {
 	ctx     context.Context
 	client  *Client
 	options *options
 	turn    *turn
+
+	expectedBefore map[expectation]bool // The arguments of Expect in the lost run.
 
 	openReads atomic.Int32 // Including those that wait for mu.
 	returned  atomic.Bool  // Like ended, for other transactions, which must not wait for mu.
@@ -134,8 +137,7 @@ func (c *Client) Transaction(ctx context.Context, fn func(*Txn) error, opts ...O
 // lost is the run before, if that only read. This run gets a snapshot of what it read.
 func (t *Txn) attempt(fn func(*Txn) error, lost *Txn) (result WriteResult, conflict *Error, err error) {
 	if lost != nil {
-		// If the snapshot is too large, fn reads for itself.
-		if err := t.readAgain(lost); err != nil && !errors.Is(err, ErrTooLarge) {
+		if err := t.takeSnapshot(lost); err != nil {
 			return result, nil, err
 		}
 	}
@@ -143,7 +145,7 @@ func (t *Txn) attempt(fn func(*Txn) error, lost *Txn) (result WriteResult, confl
 	if fnErr == nil {
 		result, err = t.commit()
 	} else if t.instants > 1 && !isFinal(fnErr) {
-		err = t.validate(t.readVersions())
+		err = t.validate(t.readVersions(), t.ranges)
 	}
 	if err == nil {
 		return result, nil, fnErr
@@ -399,18 +401,34 @@ func (t *Txn) commit() (WriteResult, error) {
 		return WriteResult{}, t.err
 	}
 	if !t.hasWrites() {
-		if conditions := t.conditions(); t.instants > 1 || len(conditions) > len(t.reads) {
-			return WriteResult{}, t.validate(conditions)
-		}
-		return WriteResult{}, nil
+		return WriteResult{}, t.check()
 	}
 	o := *t.options
 	o.readFor = nil // The library refuses it on a write.
 	return do(t.ctx, t.client, &o, t.startCommit, (*reply).writeResult)
 }
 
+// check ends a run that only read. A version that was expected before its reads and is still there was there during
+// them. So reads of one instant need no check, which would fail as long as their keys are busy.
+func (t *Txn) check() error {
+	unread, known := map[expectation]bool{}, true
+	for e := range t.expected {
+		if entry, read := t.reads[e.key]; !read {
+			unread[e] = true
+			known = known && e.version != 0 && t.expectedBefore[e]
+		} else if entry.Version != e.version {
+			const message = "a key does not have the expected version"
+			return &Error{Status: ErrConflict, Message: message, Key: e.key, Version: entry.Version}
+		}
+	}
+	if t.instants <= 1 && known {
+		return t.validate(unread, nil)
+	}
+	return t.validate(t.conditions(), t.ranges)
+}
+
 // build returns nil if there is no memory.
-func (t *Txn) build(a *arena, expected map[expectation]bool) *C.dom_txn {
+func (t *Txn) build(a *arena, expected map[expectation]bool, ranges []byte) *C.dom_txn {
 	txn := C.dom_txn_new(t.client.handle)
 	if txn == nil {
 		return nil
@@ -418,8 +436,8 @@ func (t *Txn) build(a *arena, expected map[expectation]bool) *C.dom_txn {
 	for e := range expected {
 		C.dom_txn_expect(txn, a.key(e.key), C.uint64_t(e.version))
 	}
-	if len(t.ranges) > 0 {
-		C.dom_txn_expect_range(txn, a.bytes(t.ranges))
+	if len(ranges) > 0 {
+		C.dom_txn_expect_range(txn, a.bytes(ranges))
 	}
 	return txn
 }
@@ -448,7 +466,7 @@ func (t *Txn) addWrites(a *arena, txn *C.dom_txn, prefix string) {
 }
 
 func (t *Txn) startCommit(a *arena, o *C.dom_options) *C.dom_call {
-	txn := t.build(a, t.conditions())
+	txn := t.build(a, t.conditions(), t.ranges)
 	if txn == nil {
 		return nil
 	}
@@ -464,12 +482,12 @@ func (t *Txn) startCommit(a *arena, o *C.dom_options) *C.dom_call {
 }
 
 // validate checks versions and ranges. Unlike a commit, it needs no write access.
-func (t *Txn) validate(expected map[expectation]bool) error {
-	if len(expected) == 0 && len(t.ranges) == 0 {
+func (t *Txn) validate(expected map[expectation]bool, ranges []byte) error {
+	if len(expected) == 0 && len(ranges) == 0 {
 		return nil
 	}
 	_, err := do(t.ctx, t.client, collect([]Option{t.forReads}), func(a *arena, o *C.dom_options) *C.dom_call {
-		if txn := t.build(a, expected); txn != nil {
+		if txn := t.build(a, expected, ranges); txn != nil {
 			return C.dom_txn_check(txn, o)
 		}
 		return nil

@@ -26,7 +26,8 @@ func (t *Txn) afterAdditions(key string, value []byte) ([]byte, error) {
 	}
 	counter, _ := strconv.ParseInt(string(value), 10, 64)
 	if value != nil && strconv.FormatInt(counter, 10) != string(value) {
-		return nil, invalid("the transaction adds to a key whose value is not a 64-bit decimal integer")
+		const message = "the transaction adds to a key whose value is not a 64-bit decimal integer"
+		return nil, &Error{Status: ErrInvalid, Message: message, Key: key}
 	}
 	sum := big.NewInt(counter)
 	for _, addition := range t.additions[key] {

@@ -3,7 +3,10 @@ package domicile
 // #include <domicile.h>
 import "C"
 
-import "strings"
+import (
+	"errors"
+	"strings"
+)
 
 // scanned is the result of a scan. The condition is empty if the bounds exclude every key.
 type scanned struct {
@@ -98,12 +101,38 @@ func (t *Txn) fetchRange(keys Range) (scanned, error) {
 	})
 }
 
-// readAgain reads the keys and repeats the scans of a run that only read, as of one instant.
-func (t *Txn) readAgain(lost *Txn) error {
+// takeSnapshot reads again what the lost run read. An absence cannot be checked later, so expected ones are read too.
+func (t *Txn) takeSnapshot(lost *Txn) error {
+	t.expectedBefore = lost.expected
+	if len(lost.reads) == 0 && len(lost.scans) == 0 {
+		return nil
+	}
 	var keys []string
 	for key := range lost.reads {
 		keys = append(keys, key)
 	}
+	for e := range lost.expected {
+		if _, read := lost.reads[e.key]; !read && e.version == 0 {
+			keys = append(keys, e.key)
+		}
+	}
+	err := t.readAgain(lost, keys)
+	if isRefusal(err) && len(keys) > len(lost.reads) {
+		err = t.readAgain(lost, keys[:len(lost.reads)])
+	}
+	if isRefusal(err) { // The function reads for itself.
+		return nil
+	}
+	return err
+}
+
+func isRefusal(err error) bool {
+	return errors.Is(err, ErrTooLarge) || errors.Is(err, ErrAccessDenied) || errors.Is(err, ErrResidencyRefused) ||
+		errors.Is(err, ErrInvalid)
+}
+
+// readAgain reads the keys and repeats the lost run's scans, as of one instant.
+func (t *Txn) readAgain(lost *Txn, keys []string) error {
 	if len(lost.scans) == 0 {
 		return t.fetch(keys, true)
 	}

@@ -156,7 +156,10 @@ void coordinator_refused(struct coordinator *coordinator, const struct piece *pi
 
 	assert(result->status != STATUS_UNKNOWN_OUTCOME);
 	if (!moved && coordinator_decide(coordinator, result->status, result->text)) {
-		coordinator->outcome.key = key_owner(coordinator->members[piece->first].part.key);
+		/* Callers take the key of INVALID for the one at fault, which is not known here. */
+		coordinator->outcome.key = result->status != STATUS_INVALID
+						   ? key_owner(coordinator->members[piece->first].part.key)
+						   : bytes_of(NULL, 0);
 		if (operation)
 			coordinator->outcome.policy =
 				operation->step != 0 ? operation->subject.checked_policy : operation->target.policy;

@@ -24,7 +24,7 @@ async def add(driver: Driver) -> None:
     equal(await client.get(key), b"%d" % (5 - INT64_MAX))
     await client.refused("invalid", "add", key=key, amount=1, min=1, max=0)
     await client.put(key, b"1.0")
-    await client.refused("invalid", "add", key=key, amount=1)
+    equal((await client.refused("invalid", "add", key=key, amount=1)).data("key"), key)
     await driver.nyc.refused("residency_refused", "add", key=driver.key("eu", "counter"), amount=1)
 
 

@@ -1,6 +1,7 @@
 """The HTTP port in the place of a driver, for the checks that need only reads, puts, pages and transactions."""
 import asyncio
 import base64
+import contextlib
 import http.client
 import json
 import os
@@ -10,7 +11,7 @@ from urllib.parse import quote, urlencode
 from adapter import Client, Reply, encode
 from cluster import PLACES, run
 from driver import Driver
-from expect import PATIENCE_S
+from expect import PATIENCE_S, equal
 
 Json = dict[str, Any]
 HEADERS = {"home": "Dom-Home", "require_home": "Dom-Require-Home", "read_for": "Dom-For", "written_for": "Dom-For"}
@@ -103,6 +104,7 @@ class HttpClient(Client):
         others: dict[str, list[object]] = {"expect": [], "expect_ranges": [], "delete_prefix": []}
         read_options = {name: value for name, value in options.items() if name == "read_for"}
         reads: list[bytes] = []
+        deleted: list[str] = []
         for action, key, *rest in steps:
             if action == "scan":
                 found = self.post("/v1/read", {"scan": json_range(key, *rest), "pending": writes}, **read_options)
@@ -115,6 +117,8 @@ class HttpClient(Client):
                 self.run_put(key, *rest)
             elif action == "delete_prefix":
                 others[action].append(json_range(key, *rest))
+                with contextlib.suppress(Refusal):  # The commit must refuse it too.
+                    deleted += [item["key"] for item in self.post("/v1/read", {"scan": others[action][-1]})["items"]]
             elif action == "add":
                 writes[action].append(dict(zip(("amount", "min", "max"), map(json_integer, rest)), key=key.decode()))
             elif action == "delete":
@@ -123,8 +127,10 @@ class HttpClient(Client):
                 writes["put"].append({"key": key.decode(), "value": rest[0].decode(), "keep_ttl": action == "keep"})
         if any((writes | others).values()):
             written = self.post("/v1/txn", writes | others, **options)["items"]
+            own = [step[1].decode() for step in steps if step[0] in ("put", "keep", "delete", "add")]
+            equal(sorted(item["key"] for item in written), sorted({*deleted, *own}))
             if others["delete_prefix"]:
-                reads.append(b"%d" % (len(written) - sum(map(len, writes.values()))))
+                reads.append(b"%d" % len(deleted))
         return reads
 
 

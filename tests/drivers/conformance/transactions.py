@@ -60,6 +60,36 @@ async def scanning_transaction_does_not_starve(driver: Driver) -> None:
     equal(reading.result().number("attempts"), 2)
 
 
+async def transaction_with_conditions_does_not_starve(driver: Driver) -> None:
+    client, tag = driver.dub, tag_of(driver, "conditional")
+    hot, large, absent, changed = tag + b"hot", *(driver.key("us", name) for name in ("huge", "unset", "changed"))
+    version = (await client.ok("upload", key=large, chunk=bytes(1000), count=1100)).version
+    contend = ("contend", hot, b"1")
+    for read in (("get", hot), scan(tag)):
+        for conditions in ([(large, version)], [(absent, 0)], [(large, version), (absent, 0)]):
+            steps = [read, *(("expect", *condition) for condition in conditions), contend]
+            equal((steps, (await client.ok("transaction", steps=steps)).number("attempts")), (steps, 2))
+        # A condition that does not hold is reported, and not the busy key.
+        current = await client.put(changed, b"1")
+        for key, wrong, right in ((large, version + 1, version), (changed, 0, current)):
+            lost = await client.refused("conflict", "transaction", steps=[read, ("expect", key, wrong), contend])
+            equal((lost.data("key"), lost.version), (key, right))
+            require(lost.number("attempts") <= 3, str(lost))
+    # The snapshot cannot hold this value, so it leaves the key out.
+    lost = await client.refused("conflict", "transaction", steps=[("get", hot), ("expect", large, 0)])
+    equal((lost.data("key"), lost.version), (large, version))
+
+
+async def transaction_whose_reads_differ_runs_again(driver: Driver) -> None:
+    client, tag = driver.dub, tag_of(driver, "repeated")
+    key = tag + b"k"
+    for first, seen in ((scan(tag), "k=new"), (("get", key), "new")):
+        for last in ([], [("put", driver.key("world", "repeated"), b"")]):
+            await client.put(key, b"old")
+            equal(await reads_of(client, tag, first, ("interfere", key, b"new"), scan(tag), *last), f"{seen} k=new")
+    equal(await reads_of(client, tag, ("get", key), ("interfere", key, b"newer"), ("get", key)), "new new")
+
+
 async def read_only_transaction_takes_any_condition(driver: Driver) -> None:
     client, large, small = driver.dub, driver.key("world", "checked-large"), driver.key("world", "checked")
     large_version = (await client.ok("upload", key=large, chunk=bytes(1000), count=1100)).version
@@ -90,6 +120,7 @@ async def transactions_scan_ranges(driver: Driver) -> None:
     equal(await reads_of(client, tag, scan(tag)), "b= c=3 g=own")
     equal(await reads_of(client, tag, delete_prefix(tag), ("put", tag + b"c", b"again")), "3")
     equal(await reads_of(client, tag, scan(tag)), "c=again")
+    equal(await reads_of(client, tag, delete_prefix(tag), ("delete", tag + b"c"), *[("add", tag + b"n", 1)] * 2), "1")
 
 
 async def phantoms_fail_transactions(driver: Driver) -> None:
@@ -171,7 +202,13 @@ async def transactions_add_within_bounds(driver: Driver) -> None:
     for steps in ([("add", key, 1, 1, 0)], [("put", key, b"1"), ("add", key, 1)], [("add", key, 1), ("delete", key)]):
         await client.refused("invalid", "transaction", steps=steps)
     await client.put(key, b"1.0")
-    await client.refused("invalid", "transaction", steps=[("put", other, b"1"), ("add", key, 1)])
+    tag = tag_of(driver, "text")
+    await client.put(tag + b"b", b"text")
+    first: list[Step] = [("put", other, b"1"), ("add", tag + b"a", 1)]
+    for blamed, last in ((key, [("add", key, 1)]), (tag + b"b", [("add", tag + b"b", 1), scan(tag)])):
+        lost = await client.refused("invalid", "transaction", steps=[*first, *last])
+        equal(lost.data("key"), blamed)
+        require(blamed.decode() not in lost.message, str(lost))
     equal(await client.get(other), None)
 
 
@@ -183,11 +220,13 @@ async def transactions_read_their_additions(driver: Driver) -> None:
     equal(await reads_of(client, tag, ("add", key, 4), ("get", key), delete_prefix(tag, b"o")), f"{large + 2} 0")
     equal(await reads_of(client, tag, ("put", tag + b"o", b""), delete_prefix(tag), scan(tag), ("get", key)), "2 -")
     await client.put(key, b"+1")
-    await client.refused("invalid", "transaction", steps=[("add", key, 1), ("get", key), ("throw",)])
+    refused = await client.refused("invalid", "transaction", steps=[("add", key, 1), ("get", key), ("throw",)])
+    equal(refused.data("key"), key)
 
 
 # HTTP runs these too.
 SHARED_CHECKS = [transactions_scan_ranges, phantoms_fail_transactions, ranges_in_transactions_are_refused,
                  additions_in_transactions, transactions_add_within_bounds]
 CHECKS = [read_only_transaction_does_not_starve, scanning_transaction_does_not_starve,
+          transaction_with_conditions_does_not_starve, transaction_whose_reads_differ_runs_again,
           read_only_transaction_takes_any_condition, *SHARED_CHECKS, transactions_read_their_additions]

@@ -88,6 +88,9 @@ final class Adapter {
             if (error instanceof DomicileException.Conflict conflict) {
                 request.answer("version", conflict.version()).answer("key", conflict.key());
             }
+            if (error instanceof DomicileException.Invalid invalid) {
+                invalid.key().ifPresent(key -> request.answer("key", key));
+            }
             if (error instanceof DomicileException.OutOfBounds refusal) {
                 request.answer("counter", Long.toString(refusal.value())).answer("key", refusal.key());
             }

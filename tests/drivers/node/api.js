@@ -402,3 +402,23 @@ test('a transaction adds 64-bit amounts, and reports a counter in their type', a
 	}), /is an await missing/);
 	assert.deepEqual(await client.get('{sums}/new'), null);
 });
+
+test('concurrent deletions in a transaction count each key once', async (client) => {
+	const prefix = '{deletions}/', stored = ['a1', 'a2', 'b1', 'b2', 'c'];
+	const run = async (body) => {
+		await client.transaction((txn) => stored.forEach((name) => txn.put(prefix + name, 'old')));
+		const counts = await client.transaction(body), left = [];
+		for await (const { key, value } of client.scan(prefix)) left.push(`${key.subarray(prefix.length)}=${value}`);
+		return [counts, left];
+	};
+	const atOnce = (names, limit) => (txn) =>
+		Promise.all(names.map((name) => txn.deletePrefix(prefix + name, { limit })));
+	assert.deepEqual(await run(atOnce(['', ''])), [[5, 0], []]);
+	assert.deepEqual(await run(atOnce(['a', '', 'b'])), [[2, 3, 0], []]);
+	assert.deepEqual(await run(atOnce(['', ''], 2)), [[2, 2], ['c=old']]);
+	assert.deepEqual(await run((txn) => {
+		const deletion = txn.deletePrefix(prefix);
+		txn.put(`${prefix}c`, 'new');
+		return deletion;
+	}), [5, ['c=new']]);
+});

@@ -103,6 +103,8 @@ class Request:
         self.reply.update(maybe_applied=getattr(error, "maybe_applied", False), message=str(error).encode())
         if isinstance(error, domicile.ConflictError):
             self.reply.update({"key": error.key} if error.key else {}, version=error.version)
+        if isinstance(error, domicile.InvalidError) and error.key:
+            self.reply.update(key=error.key)
         if isinstance(error, domicile.OutOfBoundsError):
             self.reply.update(counter=error.value, key=error.key)
         if isinstance(error, domicile.Error) and error.receipt:

@@ -29,6 +29,37 @@ class Asyncio(unittest.IsolatedAsyncioTestCase):
             await task
         return domicile.maybe_applied(caught.exception)
 
+    async def test_concurrent_deletions_count_each_key_once(self) -> None:
+        prefix = "{deletions}/"
+
+        async def run(function):
+            await self.db.transaction(lambda txn: fill(txn, "a1", "a2", "b1", "b2", "c"))
+            counts = await self.db.transaction(function)
+            return counts, [entry.key[len(prefix):] + b"=" + entry.value async for entry in self.db.scan(prefix)]
+
+        async def fill(txn, *names):
+            for name in names:
+                txn.put(prefix + name, "old")
+
+        async def put_during_the_scan(txn):
+            deletion = await self.start(txn.delete_prefix(prefix))
+            txn.put(prefix + "c", "new")
+            return await deletion
+
+        async def cancel_the_second(txn):
+            first, second, third = [await self.start(txn.delete_prefix(prefix, 2)) for _ in range(3)]
+            second.cancel()
+            return await asyncio.gather(first, third)
+
+        def at_once(*ranges):
+            return lambda txn: asyncio.gather(*(txn.delete_prefix(prefix + name, limit) for name, limit in ranges))
+
+        self.assertEqual(await run(at_once(("", None), ("", None))), ([5, 0], []))
+        self.assertEqual(await run(at_once(("a", None), ("", None), ("b", None))), ([2, 3, 0], []))
+        self.assertEqual(await run(at_once(("", 2), ("", 2))), ([2, 2], [b"c=old"]))
+        self.assertEqual(await run(cancel_the_second), ([2, 2], [b"c=old"]))
+        self.assertEqual(await run(put_during_the_scan), (5, [b"c=new"]))
+
     async def test_transaction_does_not_commit_while_its_tasks_run(self) -> None:
         async def credit(txn: domicile.AsyncTransaction) -> None:
             txn.put(self.key + "to", await txn.get(self.key + "to") or "1")

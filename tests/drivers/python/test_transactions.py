@@ -81,6 +81,12 @@ class Transactions(unittest.TestCase):
         with ThreadPoolExecutor(8) as pool:
             self.assertEqual(sum(pool.map(book, range(8))), 1)
 
+    def test_threads_delete_each_key_once(self):
+        self.fill({b"%d" % number: b"" for number in range(10)})
+        with ThreadPoolExecutor(4) as pool:
+            counts = self.db.transaction(lambda txn: sorted(pool.map(txn.delete_prefix, [self.prefix] * 4, [3] * 4)))
+        self.assertEqual((counts, list(self.db.scan(self.prefix))), ([1, 3, 3, 3], []))
+
     def test_large_values_and_limits(self):
         self.fill({b"%d" % number: bytes(700_000) for number in range(4)})
         with self.db.upload(self.prefix + b"big") as upload:

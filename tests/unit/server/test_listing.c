@@ -726,6 +726,35 @@ static void test_an_export_waits_for_later_intents(void **state)
 		assert_int_equal(page->row_count, 3);
 }
 
+/* Returns the status of a commit that deletes a key under the condition of the scan. */
+static enum dom_status commit_after_scan(const dom_range *range)
+{
+	dom_txn *txn = dom_txn_new(client);
+	dom_call *scan = dom_txn_scan(txn, range, NULL);
+
+	UNTIL(dom_call_wait_for(scan, 0));
+	dom_txn_expect_range(txn, dom_call_condition(scan));
+	dom_call_free(scan);
+	dom_txn_delete(txn, text("x/5/absent"));
+	dom_call *commit = dom_txn_commit(txn, NULL);
+	UNTIL(dom_call_wait_for(commit, 0));
+	const enum dom_status status = dom_call_status(commit);
+	dom_call_free(commit);
+	return status;
+}
+
+static void test_a_failed_scan_gives_no_condition(void **state)
+{
+	const dom_range too_wide = { .size = sizeof(dom_range), .prefix = text("x/") };
+	const dom_range empty = {
+		.size = sizeof(dom_range), .prefix = text("x/5/"), .start = text("x/5/b"), .end = text("x/5/a")
+	};
+
+	(void)state;
+	assert_int_equal(commit_after_scan(&too_wide), DOM_INVALID);
+	assert_int_equal(commit_after_scan(&empty), DOM_OK);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -742,6 +771,7 @@ int main(void)
 		cmocka_unit_test(test_the_node_refuses_bad_listings),
 		cmocka_unit_test(test_an_export_hides_no_key),
 		cmocka_unit_test(test_an_export_shows_whole_transactions),
+		cmocka_unit_test(test_a_failed_scan_gives_no_condition),
 		cmocka_unit_test(test_an_export_waits_for_later_intents),
 		cmocka_unit_test(test_a_snapshot_lets_the_engine_reopen),
 		cmocka_unit_test(test_no_snapshot_is_kept_during_an_urgent_erasure),

@@ -87,6 +87,7 @@ static void mistakes_are_named(void **state)
 		{ "{'expect_ranges':['YQ==']}", "expect_ranges[0]: this is not" },
 		{ "{'expect_ranges':['AwABAAAAYQ==']}", "expect_ranges[0]: this is not" },     /* A packed deletion. */
 		{ "{'expect_ranges':['AgABAAAAYQEAAABi']}", "expect_ranges[0]: this is not" }, /* A packed put. */
+		{ "{'expect_ranges':['none',''],'delete':['a']}", "expect_ranges[1]: this is not" },
 		{ "{'expect_ranges':[null]}", "must be a string" },
 		{ "{'delete_prefix':['a']}", "delete_prefix[0]: must be an object" },
 		{ "{'delete_prefix':[{}]}", "one subject" },

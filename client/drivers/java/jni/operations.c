@@ -153,7 +153,8 @@ jlong NATIVE(commit, jlong client, jobjectArray expected_arrays, jlongArray vers
 		return arguments_end(&args, NULL);
 	for (jsize i = 0, count = (*env)->GetArrayLength(env, expected_arrays); i < count; i++)
 		dom_txn_expect(txn, expected[i], (uint64_t)versions[i]);
-	dom_txn_expect_range(txn, ranges);
+	if (ranges.size > 0)
+		dom_txn_expect_range(txn, ranges);
 	for (jsize i = 0, count = (*env)->GetArrayLength(env, alias_arrays); i + 1 < count; i += 2) {
 		if (alias_expiries_ms[i / 2] < 0)
 			dom_txn_alias_delete(txn, aliases[i], aliases[i + 1]);

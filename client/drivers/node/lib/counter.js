@@ -46,11 +46,13 @@ function additionOf(amount, bounds) {
 	return [validate.int64(amount, 'amount'), min, max].map((number) => BigInt.asUintN(64, number));
 }
 
-/** The commit checks the bounds. @param {Buffer | null} value @param {bigint[][]} all */
-function afterAdditions(value, all) {
+/** The commit checks the bounds. @param {Buffer} key @param {Buffer | null} value @param {bigint[][]} all */
+function afterAdditions(key, value, all) {
 	const text = value?.toString('latin1') ?? '0';
-	if (!COUNTER.test(text))
-		throw new InvalidError('the transaction adds to a key whose value is not a 64-bit decimal integer');
+	if (!COUNTER.test(text)) {
+		const message = 'the transaction adds to a key whose value is not a 64-bit decimal integer';
+		throw Object.assign(new InvalidError(message), { key });
+	}
 	return Buffer.from(String(all.reduce((sum, [amount]) => sum + BigInt.asIntN(64, amount), BigInt(text))));
 }
 

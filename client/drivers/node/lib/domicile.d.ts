@@ -261,7 +261,10 @@ export interface Download extends Readable {
 
 export type TransactionRange = Pick<ScanOptions, 'start' | 'end' | 'limit' | 'reverse'>;
 
-/** Reads are strong and repeatable, and see the transaction's own writes. The commit checks that they still hold. */
+/**
+ * Reads are strong, and see the transaction's own writes. `get` reads a key once, but `scan` may show a later state
+ * than an earlier read. Such a run never commits.
+ */
 export interface Transaction {
 	get(key: Bytes): Promise<Buffer | null>;
 	getMany(keys: readonly Bytes[]): Promise<(Buffer | null)[]>;
@@ -270,7 +273,10 @@ export interface Transaction {
 	 * or changed in what was read. A key that the transaction writes has version `0n`.
 	 */
 	scan(prefix: Bytes, options?: TransactionRange & Pick<ScanOptions, 'keysOnly'>): Promise<Row[]>;
-	/** Deletes at the commit what `scan` would return, and resolves to how many keys that is. */
+	/**
+	 * Deletes at the commit what `scan` would return, and resolves to how many keys that is. Concurrent calls with
+	 * overlapping prefixes run one after another.
+	 */
 	deletePrefix(prefix: Bytes, options?: TransactionRange): Promise<number>;
 	/** Adds to a 64-bit counter at the commit, without reading it. The commit may fail with OutOfBoundsError. */
 	add(key: Bytes, amount: number | bigint, bounds?: Bounds): void;
@@ -469,7 +475,10 @@ export class UnknownOutcomeError extends DomicileError {}
 export class TimedOutError extends DomicileError {}
 export class BusyError extends DomicileError {}
 export class TooLargeError extends DomicileError {}
-export class InvalidError extends DomicileError {}
+export class InvalidError extends DomicileError {
+	/** The key at fault, if known, such as a counter whose value is no integer. */
+	key: Buffer | null;
+}
 export class CannotConnectError extends DomicileError {}
 export class ClosedError extends DomicileError {}
 export class ConflictError extends DomicileError {

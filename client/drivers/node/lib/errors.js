@@ -21,13 +21,18 @@ class UnknownOutcomeError extends DomicileError { code = 'DOM_UNKNOWN_OUTCOME'; 
 class TimedOutError extends DomicileError { code = 'DOM_TIMED_OUT'; }
 class BusyError extends DomicileError { code = 'DOM_BUSY'; }
 class TooLargeError extends DomicileError { code = 'DOM_TOO_LARGE'; }
-class InvalidError extends DomicileError { code = 'DOM_INVALID'; }
 class CannotConnectError extends DomicileError { code = 'DOM_CANNOT_CONNECT'; }
 class ClosedError extends DomicileError { code = 'DOM_CLOSED'; }
 class NoMemoryError extends DomicileError { code = 'DOM_NO_MEMORY'; }
 class CancelledError extends DomicileError { code = 'DOM_CANCELLED'; }
 class AccessDeniedError extends DomicileError { code = 'DOM_ACCESS_DENIED'; }
 class ReplacedError extends DomicileError { code = 'DOM_REPLACED'; }
+
+class InvalidError extends DomicileError {
+	code = 'DOM_INVALID';
+	/** @type {Buffer | null} */
+	key = null;
+}
 
 class ConflictError extends DomicileError {
 	code = 'DOM_CONFLICT';

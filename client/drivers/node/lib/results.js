@@ -3,7 +3,7 @@
 /** @import * as api from './domicile' */
 
 const { abortError } = require('./abort');
-const { CancelledError, ConflictError, OutOfBoundsError } = require('./errors');
+const { CancelledError, ConflictError, InvalidError, OutOfBoundsError } = require('./errors');
 const { serializable } = require('./json');
 const { statusError } = require('./native');
 
@@ -105,6 +105,7 @@ class Result {
 			error.version = this.version;
 			error.key = this.rows[0]?.key ?? null;
 		}
+		if (error instanceof InvalidError) error.key = this.rows[0]?.key ?? null;
 		if (error instanceof OutOfBoundsError) {
 			error.key = this.rows[0]?.key ?? null;
 			error.value = BigInt(this.rows[0]?.value?.toString() ?? 0);

@@ -11,7 +11,8 @@ const { setTimeout: sleep } = require('node:timers/promises');
 const { throwIfAborted, unlessAborted } = require('./abort');
 const { additionOf, afterAdditions, narrow } = require('./counter');
 const {
-	CancelledError, ClosedError, ConflictError, InvalidError, OutOfBoundsError, TooLargeError,
+	AccessDeniedError, CancelledError, ClosedError, ConflictError, InvalidError, OutOfBoundsError,
+	ResidencyRefusedError, TooLargeError,
 } = require('./errors');
 const { native } = require('./native');
 const { Turn } = require('./turns');
@@ -21,6 +22,7 @@ const BACKOFF_FIRST_MS = 4;
 const BACKOFF_MAX_MS = 250;
 const KEEP_TTL = 2n ** 63n - 1n; // DOM_KEEP_TTL
 const OK = 0; // DOM_OK
+const SNAPSHOT_REFUSALS = [TooLargeError, AccessDeniedError, ResidencyRefusedError, InvalidError];
 
 /** A Map key that is distinct for distinct bytes. @param {Buffer} key */
 function idOf(key) {
@@ -67,6 +69,10 @@ class Transaction {
 	#instants = 0;
 	/** @type {Step[]} The calls of expect(). */
 	#explicit = [];
+	/** @type {Map<string, bigint | undefined>} Those of the lost run, except for absent keys. */
+	#expectedBefore = new Map();
+	/** @type {Map<Promise<number>, string>} The open calls of deletePrefix(), with their prefixes. */
+	#deletions = new Map();
 	/** @type {Map<string, Step>} */
 	#writes = new Map();
 	/** @type {Map<string, { key: Buffer, all: bigint[][], isNumber: boolean }>} `isNumber`: so were all amounts. */
@@ -121,7 +127,7 @@ class Transaction {
 			const value = (writes[i] ?? this.#reads.get(idOf(key))?.entry)?.value;
 			if (value === null) throw new TooLargeError('a value exceeds 1 MiB; read it with download()');
 			const added = additions[i];
-			if (added) return afterAdditions(value ?? null, added);
+			if (added) return afterAdditions(key, value ?? null, added);
 			return value ? Buffer.from(value) : null;
 		});
 	}
@@ -132,10 +138,32 @@ class Transaction {
 	}
 
 	/** @type {api.Transaction['deletePrefix']} */
-	async deletePrefix(prefix, options) {
+	async deletePrefix(given, options) {
 		const checked = { ...validate.options(options, validate.TRANSACTION_RANGE), keysOnly: 1 };
-		const rows = await this.#whileOpen(this.#rows(prefix, checked));
-		for (const { key } of rows) this.delete(key);
+		const prefix = this.#useKey(validate.bytes(given, 'prefix')), id = idOf(prefix);
+		const open = [...this.#deletions].filter(([, other]) => id.startsWith(other) || other.startsWith(id));
+		const deletion = this.#deleteAfter(open.map(([earlier]) => earlier), prefix, checked);
+		this.#deletions.set(deletion, id);
+		try {
+			return await this.#whileOpen(deletion);
+		} finally {
+			this.#deletions.delete(deletion);
+		}
+	}
+
+	/**
+	 * @param {Promise<number>[]} earlier @param {Buffer} prefix
+	 * @param {validate.Checked<typeof validate.TRANSACTION_SCAN>} options
+	 */
+	async #deleteAfter(earlier, prefix, options) {
+		if (earlier.length > 0) await Promise.allSettled(earlier);
+		const before = new Map(this.#writes);
+		const rows = await this.#rows(prefix, options);
+		for (const row of rows) {
+			const key = this.#useKey(row.key), id = idOf(key);
+			// A write during the scan is the later one.
+			if (this.#writes.get(id) === before.get(id)) this.#writes.set(id, { key });
+		}
 		return rows.length;
 	}
 
@@ -166,9 +194,34 @@ class Transaction {
 		return { rows: rows.map((row) => result.toRow(row)), condition };
 	}
 
-	/** Reads the keys and repeats the scans of a run that only read, as of one instant. @param {Transaction} lost */
-	async #readAgain(lost) {
-		const keys = [...lost.#reads.values()].map(({ key }) => key);
+	/**
+	 * Reads again what the lost run read. An absence cannot be checked later, so expected ones are read too.
+	 * @param {Transaction} lost
+	 */
+	async #takeSnapshot(lost) {
+		for (const { key, version } of lost.#explicit) if (version) this.#expectedBefore.set(idOf(key), version);
+		if (lost.#reads.size === 0 && lost.#scans.size === 0) return;
+		const read = [...lost.#reads.values()], absent = lost.#unread().filter(({ version }) => !version);
+		for (const steps of absent.length > 0 ? [[...read, ...absent], read] : [read]) {
+			try {
+				await this.#readAgain(lost, steps.map(({ key }) => key));
+				return;
+			} catch (error) { // If all are refused, the function reads for itself.
+				if (!SNAPSHOT_REFUSALS.some((refusal) => error instanceof refusal)) throw error;
+			}
+		}
+	}
+
+	/** The expectations on keys that were not read. */
+	#unread() {
+		return [...this.#expectations.values()].filter(({ key }) => !this.#reads.has(idOf(key)));
+	}
+
+	/**
+	 * Reads the keys and repeats the lost run's scans, as of one instant.
+	 * @param {Transaction} lost @param {Buffer[]} keys
+	 */
+	async #readAgain(lost, keys) {
 		if (lost.#scans.size === 0) return await this.#fetch(native.getMany, keys);
 		const steps = [...keys.map((key) => ({ key, version: 0n })), ...lost.#scans.values()];
 		const result = (await this.#channel.call(native.txnSnapshot, this.#readOptions, steps)).check();
@@ -277,9 +330,8 @@ class Transaction {
 		});
 	}
 
-	/** Unlike a commit, this needs no write access. @param {Step[]} expectations */
-	async #verify(expectations) {
-		const steps = [...expectations, ...this.#ranges];
+	/** Unlike a commit, this needs no write access. @param {Step[]} steps */
+	async #verify(steps) {
 		if (steps.length > 0) (await this.#channel.call(native.txnCheck, this.#readOptions, steps)).check();
 	}
 
@@ -315,9 +367,20 @@ class Transaction {
 			const result = await this.#channel.call(native.commit, commitOptions, steps);
 			if (result.status !== OK) throw this.#commitError(result);
 			this.committed = result.toWriteResult();
-		} else if (this.#instants > 1 || expectations.length > this.#reads.size) {
-			await this.#verify(expectations);
+		} else {
+			await this.#check(expectations);
 		}
+	}
+
+	/**
+	 * Ends a run that only read. A version that was expected before its reads and is still there was there during
+	 * them. So reads of one instant need no check, which would fail as long as their keys are busy.
+	 * @param {Step[]} expectations
+	 */
+	async #check(expectations) {
+		const unread = this.#unread();
+		const known = unread.every(({ key, version }) => this.#expectedBefore.get(idOf(key)) === version);
+		await this.#verify(this.#instants <= 1 && known ? unread : [...expectations, ...this.#ranges]);
 	}
 
 	/** A read that nothing follows is harmless. If one fails or more calls follow it, the commit would lack writes. */
@@ -334,7 +397,7 @@ class Transaction {
 	/** The function may have thrown only because its reads were from different instants. @param {unknown} thrown */
 	async #verifyReadsAfter(thrown) {
 		if (this.#instants < 2 || this.#readOptions.signal?.aborted || forbidsRerun(thrown)) return;
-		await this.#verify([...this.#reads.values()]).catch((error) => {
+		await this.#verify([...this.#reads.values(), ...this.#ranges]).catch((error) => {
 			throw Object.assign(error, { cause: thrown });
 		});
 	}
@@ -355,11 +418,7 @@ class Transaction {
 	 * @returns {Promise<{ value: T } | { thrown: unknown }>}
 	 */
 	async #attempt(body, options, lost) {
-		if (lost) {
-			await this.#readAgain(lost).catch((error) => {
-				if (!(error instanceof TooLargeError)) throw error; // The function reads them itself.
-			});
-		}
+		if (lost) await this.#takeSnapshot(lost);
 		let outcome;
 		try {
 			outcome = { value: await body(this) };

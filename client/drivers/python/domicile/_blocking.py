@@ -234,7 +234,10 @@ class _PendingGet(Pending["bytes | None"]):
 
 
 class Transaction:
-    """One run of a transaction's function. Reads are strong and repeatable, and see the transaction's own writes."""
+    """One run of a transaction's function. Reads are strong, and see the transaction's own writes.
+
+    get() reads a key once, but scan() may show a later state than an earlier read. Such a run never commits.
+    """
 
     def __init__(self, inner: AsyncTransaction) -> None:
         self._inner = inner

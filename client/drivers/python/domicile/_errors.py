@@ -63,6 +63,7 @@ class TooLargeError(Error):
 class InvalidError(Error, ValueError):
     """An argument is invalid, or an object was used in the wrong state."""
     status = 10
+    key: bytes | None = None  # The key at fault, if known, such as a counter whose value is no integer.
 
 
 class CannotConnectError(Error):

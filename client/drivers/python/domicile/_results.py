@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from typing import Literal, NamedTuple, Optional
 
 from . import _native
-from ._errors import ConflictError, Error, NotFoundError, OutOfBoundsError, TooLargeError, make_error
+from ._errors import ConflictError, Error, InvalidError, NotFoundError, OutOfBoundsError, TooLargeError, make_error
 
 OK = 0
 SubjectState = Literal["none", "settled", "moving", "erasing", "unknown"]
@@ -83,6 +83,8 @@ def error_of(call: _native.Call) -> Error:
     error.receipt = result.receipt.decode() or None
     if isinstance(error, ConflictError):
         error.key, error.version = result.key or None, result.version
+    if isinstance(error, InvalidError):
+        error.key = result.key or None
     if isinstance(error, OutOfBoundsError):
         error.key, error.value = result.key, int(entries_of(call)[0].value or 0)
     return error

@@ -8,13 +8,15 @@ import re
 import sys
 import time
 from collections.abc import Awaitable, Callable, Iterable, Iterator
+from concurrent.futures import Future
 from typing import TypeVar
 
 from . import _native
 from ._arguments import (INT64_MAX, UINT32_MAX, Data, Instant, as_addition, as_bytes, as_flag, as_integer, as_keys,
                          duration_ms, expiry_ms)
 from ._connection import Connection
-from ._errors import CancelledError, ClosedError, ConflictError, Error, InvalidError, TooLargeError
+from ._errors import (AccessDeniedError, CancelledError, ClosedError, ConflictError, Error, InvalidError,
+                      ResidencyRefusedError, TooLargeError)
 from ._options import ReadForOptions, TransactionOptions, encode_options
 from ._results import Entry, WriteResult, check, entries_of, entry_of, result_of, small_value, write_result_of
 from ._turns import Turn, Turns
@@ -23,6 +25,7 @@ T = TypeVar("T")
 _Scan = tuple[bytes, bytes, bytes, int, bool, bool]  # Prefix, start, end, limit, reverse and keys_only.
 _BACKOFF_FIRST_SECONDS = 0.002
 _BACKOFF_MAX_SECONDS = 0.5
+_DELETION_WAIT_SECONDS = 60  # One wait of many; the request that it waits for has the timeout.
 _DEFAULT_EXPIRY = -1  # As the options of the commit say.
 _KEEP_TTL = INT64_MAX  # DOM_KEEP_TTL
 _RELEASED = -1  # As the expiry time of an alias.
@@ -64,7 +67,10 @@ def _forbids_rerun(raised: BaseException, unrelated: BaseException | None) -> bo
 
 
 class AsyncTransaction:
-    """One run of a transaction's function. Reads are strong and repeatable, and see the transaction's own writes."""
+    """One run of a transaction's function. Reads are strong, and see the transaction's own writes.
+
+    get() reads a key once, but scan() may show a later state than an earlier read. Such a run never commits.
+    """
 
     def __init__(self, connection: Connection, read_options: _native.Options, turn: Turn) -> None:
         self.result: WriteResult | None = None  # Set once writes have been committed.
@@ -77,6 +83,8 @@ class AsyncTransaction:
         self._snapshot: dict[_Scan, tuple[list[Entry], bytes]] = {}  # The lost run's scans, read again.
         self._instants = 0  # The reads have seen at most one state of the keys unless this exceeds 1.
         self._expectations: set[tuple[bytes, int]] = set()  # The calls of expect().
+        self._expected_before: set[tuple[bytes, int]] = set()  # Those of the lost run, except for absent keys.
+        self._deletions: list[tuple[bytes, Future[None]]] = []  # The open calls of delete_prefix(), oldest first.
         self._writes: dict[bytes, tuple[bytes | None, int]] = {}  # Value (None deletes) and expiry in ms.
         self._additions: dict[bytes, list[tuple[int, int, int]]] = {}  # Amounts and bounds.
         self._aliases: dict[tuple[bytes, bytes], int] = {}  # The expiry in ms, by alias and subject.
@@ -112,11 +120,23 @@ class AsyncTransaction:
 
     async def delete_prefix(self, prefix: Data, limit: int | None = None, *, start: Data = b"", end: Data = b"",
                             reverse: bool = False) -> int:
-        """Deletes at the commit what scan() would return, and returns how many keys that is."""
-        entries = await self.scan(prefix, limit, start=start, end=end, reverse=reverse, keys_only=True)
-        for entry in entries:
-            self.delete(entry.key)
-        return len(entries)
+        """Deletes at the commit what scan() would return, and returns how many keys that is. Concurrent calls with
+        overlapping prefixes run one after another.
+        """
+        prefix = as_bytes(prefix)
+        done: Future[None] = Future()
+        try:
+            self._deletions.append((prefix, done))
+            await self._wait_for_deletions(prefix, done)
+            before = self._writes.copy()
+            entries = await self.scan(prefix, limit, start=start, end=end, reverse=reverse, keys_only=True)
+            for entry in entries:
+                if self._writes.get(entry.key) is before.get(entry.key):  # A write during the scan is the later one.
+                    self.delete(entry.key)
+            return len(entries)
+        finally:
+            done.set_result(None)
+            self._deletions.remove((prefix, done))
 
     def add(self, key: Data, amount: int = 1, *, min: int | None = None, max: int | None = None) -> None:
         """Adds to a counter at the commit, without reading it. The commit may raise OutOfBoundsError."""
@@ -168,6 +188,15 @@ class AsyncTransaction:
             self._open_reads -= 1
         self._check_open()
 
+    async def _wait_for_deletions(self, prefix: bytes, own: Future[None]) -> None:
+        """Waits for the earlier calls of delete_prefix() that may delete the same keys."""
+        with self._reading():
+            for other, done in self._deletions.copy():
+                if done is own:
+                    break
+                while not done.done() and (prefix.startswith(other) or other.startswith(prefix)):
+                    await self._connection.waiter.until(done, _DELETION_WAIT_SECONDS)
+
     async def _fetch(self, start: Callable[..., _native.Call], keys: list[bytes]) -> None:
         unread = [key for key in dict.fromkeys(keys) if key not in self._reads and key not in self._writes]
         with self._reading():
@@ -187,6 +216,18 @@ class AsyncTransaction:
         condition = _native.call_condition(check(await self._connection.waiter.wait(call)))
         self._instants += bool(condition) + (not result_of(call).is_snapshot)
         return entries_of(call), condition
+
+    async def _take_snapshot(self, lost: AsyncTransaction) -> None:
+        """Reads again what the lost run read. An absence cannot be checked later, so expected ones are read too."""
+        self._expected_before = {(key, version) for key, version in lost._expectations if version}
+        if not lost._reads and not lost._scans:
+            return
+        read = list(lost._reads)
+        absent = [key for key, version in lost._expectations if not version and key not in lost._reads]
+        for keys in [read + absent, read] if absent else [read]:
+            # If both fail, the function reads for itself.
+            with contextlib.suppress(TooLargeError, AccessDeniedError, ResidencyRefusedError, InvalidError):
+                return await self._read_again(keys, lost._scans)
 
     async def _read_again(self, keys: list[bytes], scans: dict[_Scan, bytes]) -> None:
         """Reads the keys and repeats the scans, all as of one instant."""
@@ -209,13 +250,16 @@ class AsyncTransaction:
         if key not in self._additions:
             return value
         if value is not None and not _COUNTER.fullmatch(value):
-            raise InvalidError("the transaction adds to a key whose value is not a 64-bit decimal integer")
+            error = InvalidError("the transaction adds to a key whose value is not a 64-bit decimal integer")
+            error.key = key
+            raise error
         return b"%d" % (int(value or 0) + sum(amount for amount, _, _ in self._additions[key]))
 
     def _writes_under(self, prefix: bytes) -> tuple[list[tuple[bytes, tuple[bytes | None, int]]],
                                                     list[tuple[bytes, int, int, int]]]:
-        return ([write for write in self._writes.items() if write[0].startswith(prefix)],
-                [(key, *addition) for key, additions in self._additions.items() if key.startswith(prefix)
+        """The copies allow another thread to write meanwhile."""
+        return ([write for write in self._writes.copy().items() if write[0].startswith(prefix)],
+                [(key, *addition) for key, additions in self._additions.copy().items() if key.startswith(prefix)
                  for addition in additions])
 
     def _has_writes(self) -> bool:
@@ -231,12 +275,11 @@ class AsyncTransaction:
         return {pair for pair in self._expectations if pair[0] == conflict.key and pair[1] != conflict.version}
 
     async def _attempt(self, function: Callable[[AsyncTransaction], Awaitable[T]], options: _native.Options,
-                       read_before: tuple[list[bytes], dict[_Scan, bytes]] | None) -> T:
-        """`read_before` are the keys and scans of a run that only read, and lost. This run gets a snapshot of them."""
+                       lost: AsyncTransaction | None) -> T:
+        """`lost` is the run before, if it only read. This run gets a snapshot of what it read."""
         handled_by_caller = sys.exc_info()[1]
-        if read_before:
-            with contextlib.suppress(TooLargeError):  # The function then reads them itself.
-                await self._read_again(*read_before)
+        if lost:
+            await self._take_snapshot(lost)
         try:
             try:
                 value = await function(self)
@@ -261,7 +304,7 @@ class AsyncTransaction:
     async def _validate_reads_after(self, raised: Exception) -> None:
         """The function may have raised only because its reads were from different instants."""
         try:
-            await self._validate(sorted(self._versions_read()))
+            await self._validate(sorted(self._versions_read()), self._ranges)
         except Exception as error:
             raise error from raised
 
@@ -271,13 +314,29 @@ class AsyncTransaction:
             steps: _native.Steps = (expectations, self._ranges, *self._writes_under(b""), list(self._aliases.items()))
             call = _native.commit(await self._connection.handle(), steps, options)
             self.result = write_result_of(await self._connection.waiter.wait(call, writes=True))
-        elif self._instants > 1 or not self._expectations <= self._versions_read():
-            await self._validate(expectations)
+        else:
+            await self._check(expectations)
 
-    async def _validate(self, expectations: list[tuple[bytes, int]]) -> None:
+    async def _check(self, expectations: list[tuple[bytes, int]]) -> None:
+        """Ends a run that only read. A version that was expected before its reads and is still there was there during
+        them. So reads of one instant need no check, which would fail as long as their keys are busy.
+        """
+        read = dict(self._versions_read())
+        unread = [pair for pair in expectations if pair[0] not in read]
+        for key, version in expectations:
+            if read.get(key, version) != version:
+                conflict = ConflictError("a key does not have the expected version")
+                conflict.key, conflict.version = key, read[key]
+                raise conflict
+        if self._instants <= 1 and self._expected_before.issuperset(unread):
+            await self._validate(unread, b"")
+        else:
+            await self._validate(expectations, self._ranges)
+
+    async def _validate(self, expectations: list[tuple[bytes, int]], ranges: bytes) -> None:
         """Unlike a commit, this needs no write access."""
-        if expectations or self._ranges:
-            steps: _native.Steps = (expectations, self._ranges, [], [], [])
+        if expectations or ranges:
+            steps: _native.Steps = (expectations, ranges, [], [], [])
             call = _native.commit(await self._connection.handle(), steps, self._read_options)
             check(await self._connection.waiter.wait(call))
 
@@ -291,13 +350,13 @@ async def run_transaction(connection: Connection, turns: Turns, function: Callab
     deadline = time.monotonic() + timeout_ms / 1000
     backoff = _BACKOFF_FIRST_SECONDS
     failed_before: set[tuple[bytes, int]] = set()
-    read_before = None
+    lost = None
     turn = Turn(turns, connection.waiter, deadline)
     try:
         while True:
             transaction = turn.attempt = AsyncTransaction(connection, read_options, turn)
             try:
-                return await transaction._attempt(function, commit_options, read_before)
+                return await transaction._attempt(function, commit_options, lost)
             except ConflictError as error:
                 conflict = error
             left = deadline - time.monotonic()
@@ -305,7 +364,7 @@ async def run_transaction(connection: Connection, turns: Turns, function: Callab
             if transaction._function_failed or left <= 0 or failed & failed_before:
                 raise conflict
             failed_before = failed
-            read_before = None if transaction._has_writes() else (list(transaction._reads), transaction._scans)
+            lost = None if transaction._has_writes() else transaction
             if not await turn.take(conflict.key):
                 await connection.waiter.sleep(min(_jitter.uniform(0, backoff), left))
                 backoff = min(2 * backoff, _BACKOFF_MAX_SECONDS)

@@ -261,7 +261,8 @@ static dom_txn *build_txn(dom_client *client, PyObject *steps, bool *has_writes)
 		PyErr_NoMemory();
 		return NULL;
 	}
-	dom_txn_expect_range(txn, ranges);
+	if (ranges.size > 0)
+		dom_txn_expect_range(txn, ranges);
 	if (add_expectations(txn, expectations) && add_writes(txn, writes) && add_additions(txn, additions) &&
 		add_aliases(txn, aliases))
 		return txn;

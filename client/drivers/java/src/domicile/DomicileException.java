@@ -141,8 +141,21 @@ public class DomicileException extends RuntimeException {
     public static final class Invalid extends DomicileException {
         private static final long serialVersionUID = 1;
 
+        private final Bytes key;
+
         private Invalid(Reply reply) {
             super(reply);
+            key = reply.rows().length == 0 ? null : Bytes.wrap(reply.rows()[0].key());
+        }
+
+        Invalid(String message, Bytes key) {
+            super(Reply.failure(Status.INVALID, 0, message));
+            this.key = key;
+        }
+
+        /** Returns the key at fault, if known, such as a counter whose value is no integer. */
+        public Optional<Bytes> key() {
+            return Optional.ofNullable(key);
         }
     }
 

@@ -22,8 +22,8 @@ import java.util.stream.Stream;
 /**
  * One attempt of {@link Client#transaction}, for use by one thread until the function returns.
  *
- * <p>Reads are strong and repeatable, and see the attempt's own writes. Separate reads may see different instants, but
- * such an attempt never commits. Writes stay in the client until the commit.
+ * <p>Reads are strong, and see the attempt's own writes. {@code get} reads a key once, but {@code scan} may show a
+ * later state than an earlier read. Such an attempt never commits. Writes stay in the client until the commit.
  */
 public final class Transaction {
     private static final long BACKOFF_MIN_NS = TimeUnit.MILLISECONDS.toNanos(1);
@@ -43,6 +43,8 @@ public final class Transaction {
     private final Map<Bytes, Long> expected = new LinkedHashMap<>();
     /** The arguments of {@link #expect}. */
     private final Map<Bytes, Long> explicit = new HashMap<>();
+    /** Those of the lost attempt. */
+    private final Map<Bytes, Long> expectedBefore = new HashMap<>();
     /** The conditions of all scans. */
     private final ByteArrayOutputStream ranges = new ByteArrayOutputStream();
     /** The last condition of each scan that has one. */
@@ -89,7 +91,7 @@ public final class Transaction {
             Transaction attempt = new Transaction(owner, options, turn);
             turn.begin(attempt);
             try {
-                lostReader.ifPresent(attempt::readAgain);
+                lostReader.ifPresent(attempt::takeSnapshot);
                 T value = attempt.apply(function);
                 attempt.commit();
                 return value;
@@ -284,7 +286,7 @@ public final class Transaction {
         Map<Bytes, Long> versions = new HashMap<>();
         reads.forEach((key, entry) -> versions.put(key, versionOf(entry)));
         try {
-            validate(versions);
+            validate(versions, ranges.toByteArray());
         } catch (DomicileException e) {
             e.addSuppressed(thrown);
             throw e;
@@ -313,8 +315,22 @@ public final class Transaction {
         }
         if (hasWrites()) {
             result = owner.submit(this::startCommit, Reply::toWriteResult).await();
-        } else if (instants > 1 || expected.size() > reads.size()) {
-            validate(expected);
+        } else {
+            check();
+        }
+    }
+
+    /**
+     * Ends an attempt that only read. A version that was expected before its reads and is still there was there during
+     * them. So reads of one instant need no check, which would fail as long as their keys are busy.
+     */
+    private void check() {
+        Map<Bytes, Long> unread = new LinkedHashMap<>(expected);
+        unread.keySet().removeAll(reads.keySet());
+        if (instants <= 1 && !unread.containsValue(0L) && expectedBefore.entrySet().containsAll(unread.entrySet())) {
+            validate(unread, new byte[0]);
+        } else {
+            validate(expected, ranges.toByteArray());
         }
     }
 
@@ -335,28 +351,43 @@ public final class Transaction {
     }
 
     /** Unlike a commit, this needs no write access. */
-    private void validate(Map<Bytes, Long> versions) {
-        if (versions.isEmpty() && ranges.size() == 0) {
+    private void validate(Map<Bytes, Long> versions, byte[] conditions) {
+        if (versions.isEmpty() && conditions.length == 0) {
             return;
         }
         byte[][] keys = Arguments.arrays(List.copyOf(versions.keySet()));
         long[] numbers = versions.values().stream().mapToLong(Long::longValue).toArray();
         byte[][] none = {};
-        read(client -> Native.commit(client, keys, numbers, ranges.toByteArray(), none, none, new long[0], none,
+        read(client -> Native.commit(client, keys, numbers, conditions, none, none, new long[0], none,
                 new long[0], none, new long[0], options.forReads()), Reply::orThrow);
     }
 
-    /** Reads the keys and repeats the scans of an attempt that only read, and lost, as of one instant. */
-    private void readAgain(Transaction lost) {
+    /** Reads again what the lost attempt read. An absence cannot be checked later, so expected ones are read too. */
+    private void takeSnapshot(Transaction lost) {
+        expectedBefore.putAll(lost.explicit);
+        if (lost.reads.isEmpty() && lost.scans.isEmpty()) {
+            return;
+        }
         List<Bytes> keys = List.copyOf(lost.reads.keySet());
+        Stream<Bytes> absent = lost.explicit.keySet().stream().filter(key -> lost.explicit.get(key) == 0);
+        List<Bytes> all = Stream.concat(keys.stream(), absent).distinct().toList();
+        if (!readAgain(lost, all) && all.size() > keys.size()) {
+            readAgain(lost, keys); // If that is refused too, the function reads for itself.
+        }
+    }
+
+    /** Reads the keys and repeats the lost attempt's scans, as of one instant. Returns false if that is refused. */
+    private boolean readAgain(Transaction lost, List<Bytes> keys) {
         try {
             if (lost.scans.isEmpty()) {
                 fetch(keys, true);
             } else {
                 fetchSnapshot(keys, lost.scans);
             }
-        } catch (DomicileException.TooLarge e) {
-            // The function reads them itself.
+            return true;
+        } catch (DomicileException.TooLarge | DomicileException.AccessDenied | DomicileException.ResidencyRefused
+                | DomicileException.Invalid e) {
+            return false;
         }
     }
 

@@ -58,8 +58,8 @@ final class Writes {
         }
         String text = value.map(Bytes::toString).orElse("0");
         if (!COUNTER.matcher(text).matches()) {
-            throw DomicileException.of(Status.INVALID,
-                    "the transaction adds to a key whose value is not a 64-bit decimal integer");
+            throw new DomicileException.Invalid(
+                    "the transaction adds to a key whose value is not a 64-bit decimal integer", key);
         }
         return Optional.of(Bytes.of(additions.get(key).stream().map(addition -> BigInteger.valueOf(addition.amount()))
                 .reduce(new BigInteger(text), BigInteger::add).toString()));
