@@ -29,7 +29,7 @@ static bool read_flags(
 			names == access_right_names
 				? "write [read, write, home, erase, hold, list] or some of them; to grant nothing, "
 				  "omit the prefix"
-				: "write admin or auditor; for no role, omit the line");
+				: "write admin, auditor or proxy; for no role, omit the line");
 	for (const struct yaml_node *item = list->first; item != NULL; item = item->next) {
 		if (schema_word(reader, item, names, count, &bit))
 			*flags |= (uint8_t)(1U << bit);

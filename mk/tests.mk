@@ -67,6 +67,10 @@ FUZZ_SOURCES_access := tests/fuzz/fuzz_access.c policy/prefix_lint.c $(FUZZ_BASE
 	policy/access/evaluate.c policy/access/refusals.c $(addprefix policy/map/,principal.c access_sort_keys.c access_table.c) \
 	$(addprefix config/,access_draft.c access_file.c errors.c schema.c yaml.c)
 FUZZ_LIBS_access    := $(FUZZ_LIBS_policy)
+FUZZERS += proxy
+FUZZ_SOURCES_proxy := tests/fuzz/fuzz_proxy.c server/http/proxy.c server/http/request.c policy/access/evaluate.c \
+	$(addprefix policy/map/,principal.c access_sort_keys.c access_table.c) $(FUZZ_BASE)
+FUZZ_LIBS_proxy    := $(LIBS_base)
 FUZZERS += signed
 FUZZ_SOURCES_signed := tests/fuzz/fuzz_signed.c $(filter-out tests/%,$(FUZZ_SOURCES_map))
 FUZZ_LIBS_signed    := $(FUZZ_LIBS_map)
@@ -177,7 +181,7 @@ $(EXAMPLES): example-%: all
 NEXT := $(OUT)/tests/next
 CLUSTER_TESTS := $(sort $(wildcard tests/cluster/test_*))
 # These take half a minute or more each, and what they cover others meet too: by name (FILTER=follow) and by night.
-CLUSTER_SLOW := backup_deadline bench disaster_jurisdiction disaster_old_copy file_check follow plan restore_s3 retire_jurisdiction scale shard_counts upgrade wanlab_clusters
+CLUSTER_SLOW := backup_deadline bench disaster_jurisdiction disaster_old_copy file_check follow plan restore_s3 retire_jurisdiction scale shard_counts sso_guide upgrade wanlab_clusters
 ifeq ($(FILTER)$(NIGHTLY),)
 CLUSTER_TESTS := $(filter-out $(addprefix tests/cluster/test_,$(CLUSTER_SLOW)),$(CLUSTER_TESTS))
 endif

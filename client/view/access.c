@@ -80,12 +80,10 @@ json_t *access_view_check(const struct access_table *table, const char *principa
 	const uint8_t missing = rights & ~access_rights(&caller, key);
 	json_t *item = json_object(), *grants = json_array();
 
-	for (unsigned i = 0; i < CALLER_ENTRIES; i++) {
-		if (caller.entries[i] != NULL) {
-			const struct access_principal record = access_table_principal(table, caller.entries[i]);
+	for (unsigned i = 0; i < caller.count; i++) {
+		const struct access_principal record = access_table_principal(table, caller.entries[i]);
 
-			append_grants(grants, &record, &key);
-		}
+		append_grants(grants, &record, &key);
 	}
 	set(item, "principal", json_string(principal));
 	set_bytes(item, "key", FORM_TERMINAL, key);

@@ -59,6 +59,20 @@ json_t *access_actor_text(struct bytes text)
 	return text.size == 0 ? json_null() : json_stringn(copy, text.size);
 }
 
+/* A person's address starts with the proxy's principal; see server/http/proxy.h. */
+static void set_actor(json_t *item, const struct log_actor *actor)
+{
+	struct bytes address = actor->address;
+
+	set(item, "principal", access_actor_text(principal_without_groups(actor->principal)));
+	if (principal_is_person(actor->principal)) {
+		set(item, "groups", access_actor_text(principal_groups(actor->principal)));
+		set(item, "proxy", access_actor_text(principal_list_next(&address, ' ')));
+	}
+	set(item, "place", access_actor_text(actor->place));
+	set(item, "address", access_actor_text(address));
+}
+
 json_t *access_record_item(
 	const struct cluster_map *map, uint64_t policy, const struct place *node, const struct log_record *record)
 {
@@ -67,11 +81,9 @@ json_t *access_record_item(
 	json_t *item = json_object();
 
 	set(item, "time", json_time_us(record->time_ms * 1000));
-	set(item, "principal", access_actor_text(record->actor.principal));
 	set(item, "action", json_string(log_action_name(record->action)));
 	set(item, "outcome", json_string(log_outcome_name(record->outcome)));
-	set(item, "place", access_actor_text(record->actor.place));
-	set(item, "address", access_actor_text(record->actor.address));
+	set_actor(item, &record->actor);
 	set(item, "policy", access_log_policy(map, policy));
 	set(item, "key_hash", json_sprintf("%016" PRIx64, record->key));
 	set(item, "subject_hash", record->subject == 0 ? json_null() : json_sprintf("%016" PRIx64, record->subject));

@@ -130,20 +130,21 @@ void subject_access_withhold_readers(struct subject_access *access, json_t *erro
 
 static struct reader *reader_of(struct subject_access *access, const struct log_actor *actor)
 {
+	const struct bytes principal = principal_without_groups(actor->principal);
 	struct reader *reader = access->readers;
 
 	for (; reader < access->readers + access->reader_count; reader++) {
-		if (bytes_equal(actor->principal, bytes_of(reader->principal, reader->principal_size)) &&
+		if (bytes_equal(principal, bytes_of(reader->principal, reader->principal_size)) &&
 			bytes_equal(actor->place, bytes_of(reader->place, reader->place_size)))
 			return reader;
 	}
 	if (access->reader_count == SUBJECT_READERS_MAX)
 		return NULL;
 	access->reader_count++;
-	reader->principal_size = actor->principal.size; /* The decoder bounds both sizes. */
+	reader->principal_size = principal.size; /* The decoder bounds both sizes. */
 	reader->place_size = actor->place.size;
-	if (actor->principal.size > 0)
-		memcpy(reader->principal, actor->principal.data, actor->principal.size);
+	if (principal.size > 0)
+		memcpy(reader->principal, principal.data, principal.size);
 	if (actor->place.size > 0)
 		memcpy(reader->place, actor->place.data, actor->place.size);
 	return reader;

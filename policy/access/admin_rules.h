@@ -11,9 +11,9 @@
 
 /* A rule is a set of callers: the bits of enum access_role and these. The verb's handler may restrict it further. */
 enum {
-	ACCESS_BY_ANYBODY = 8,	/* Any client or admin certificate. */
-	ACCESS_BY_GATEWAY = 16, /* A node certificate on the client protocol. */
-	ACCESS_BY_CLUSTER = 32, /* Only between nodes, or made by meta's leader. No caller has this bit. */
+	ACCESS_BY_ANYBODY = 16, /* Any client or admin certificate. */
+	ACCESS_BY_GATEWAY = 32, /* A node certificate on the client protocol. */
+	ACCESS_BY_CLUSTER = 64, /* Only between nodes, or made by meta's leader. No caller has this bit. */
 };
 
 /* The rule that follows from the kind's row in policy/map/change_kind.h, or 0 for an unknown kind. */

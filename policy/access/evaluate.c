@@ -3,14 +3,37 @@
 
 #include "policy/map/access_sort_keys.h"
 
+static void add_record(struct access_caller *caller, struct bytes name)
+{
+	const struct access_entry *entry = access_table_find(caller->table, name);
+
+	if (entry != NULL && caller->count < CALLER_ENTRIES)
+		caller->entries[caller->count++] = entry;
+}
+
+static void add_groups(struct access_caller *caller, struct bytes groups)
+{
+	char name[PRINCIPAL_TEXT_MAX];
+	struct text text;
+
+	while (groups.size > 0) {
+		text_init(&text, name, sizeof(name));
+		text_add(&text, PRINCIPAL_GROUP_PREFIX);
+		text_add_bytes(&text, principal_list_next(&groups, ','));
+		add_record(caller, bytes_of(name, text.size));
+	}
+}
+
 struct access_caller access_caller_of(const struct access_table *table, struct bytes principal)
 {
-	struct access_caller caller = { .table = table, .entries = { access_table_find(table, principal) } };
+	struct access_caller caller = { .table = table };
 	const struct bytes region = principal_region(principal);
 
+	add_record(&caller, principal);
 	if (region.size > 0)
-		caller.entries[1] =
-			access_table_find(table, bytes_of(principal.data, principal.size - region.size - 1));
+		add_record(&caller, bytes_of(principal.data, principal.size - region.size - 1));
+	else
+		add_groups(&caller, principal_groups(principal));
 	return caller;
 }
 
@@ -18,10 +41,8 @@ uint8_t access_roles(const struct access_caller *caller)
 {
 	uint8_t roles = 0;
 
-	for (unsigned i = 0; i < CALLER_ENTRIES; i++) {
-		if (caller->entries[i] != NULL)
-			roles |= access_table_principal(caller->table, caller->entries[i]).roles;
-	}
+	for (unsigned i = 0; i < caller->count; i++)
+		roles |= access_table_principal(caller->table, caller->entries[i]).roles;
 	return roles;
 }
 
@@ -70,10 +91,8 @@ uint8_t access_rights(const struct access_caller *caller, struct bytes key)
 {
 	uint8_t rights = 0;
 
-	for (unsigned i = 0; i < CALLER_ENTRIES; i++) {
-		if (caller->entries[i] != NULL)
-			rights |= rights_in(caller->table, caller->entries[i], key);
-	}
+	for (unsigned i = 0; i < caller->count; i++)
+		rights |= rights_in(caller->table, caller->entries[i], key);
 	return rights;
 }
 
@@ -94,29 +113,33 @@ bool access_any_under(const struct access_caller *caller, uint8_t rights, struct
 {
 	if ((access_rights(caller, prefix) & rights) != 0)
 		return true;
-	for (unsigned i = 0; i < CALLER_ENTRIES; i++) {
-		if (caller->entries[i] != NULL && has_grant_below(caller->table, caller->entries[i], rights, prefix))
+	for (unsigned i = 0; i < caller->count; i++) {
+		if (has_grant_below(caller->table, caller->entries[i], rights, prefix))
 			return true;
 	}
 	return false;
 }
 
-/* Merges the sorted grants of the caller's two records. */
+/* Merges the sorted grants of the caller's records. */
 void access_encode_readable(
 	const struct access_caller *caller, uint8_t rights, struct bytes prefix, struct packer *packer)
 {
 	const struct access_table *table = caller->table;
-	uint32_t at[CALLER_ENTRIES] = { 0 }, end[CALLER_ENTRIES] = { 0 };
+	uint32_t at[CALLER_ENTRIES] = { 0 };
 
-	for (unsigned i = 0; i < CALLER_ENTRIES; i++) {
-		if (caller->entries[i] != NULL) {
-			at[i] = first_after(table, caller->entries[i], prefix);
-			end[i] = caller->entries[i]->first_grant + caller->entries[i]->grant_count;
+	for (unsigned i = 0; i < caller->count; i++)
+		at[i] = first_after(table, caller->entries[i], prefix);
+	for (;;) {
+		unsigned next = CALLER_ENTRIES;
+
+		for (unsigned i = 0; i < caller->count; i++) {
+			if (at[i] < caller->entries[i]->first_grant + caller->entries[i]->grant_count &&
+				(next == CALLER_ENTRIES ||
+					bytes_compare(prefix_at(table, at[i]), prefix_at(table, at[next])) < 0))
+				next = i;
 		}
-	}
-	while (at[0] < end[0] || at[1] < end[1]) {
-		const unsigned next = at[0] == end[0] || (at[1] < end[1] && bytes_compare(prefix_at(table, at[1]),
-										    prefix_at(table, at[0])) < 0);
+		if (next == CALLER_ENTRIES)
+			return;
 		const uint32_t position = at[next]++;
 
 		if (!bytes_starts_with(prefix_at(table, position), prefix))

@@ -7,12 +7,14 @@
 
 #include "policy/map/access_table.h"
 
-enum { CALLER_ENTRIES = 2 };
+enum { CALLER_ENTRIES = 8 };
 
-/* A principal's records. client:NAME@REGION also has the record of client:NAME. Valid until the table changes. */
+/* A principal's records. client:NAME@REGION also has the record of client:NAME, and a person has those of the groups
+ * that the request names. Valid until the table changes. */
 struct access_caller {
 	const struct access_table *table;
-	const struct access_entry *entries[CALLER_ENTRIES]; /* Either may be NULL. */
+	unsigned count;
+	const struct access_entry *entries[CALLER_ENTRIES]; /* Only the first `count` are set. */
 };
 
 struct access_caller access_caller_of(const struct access_table *table, struct bytes principal);

@@ -37,7 +37,7 @@ void access_refusals_forget(struct access_refusals *refusals, const struct acces
 	for (uint32_t i = 0; i < refusals->count; i++) {
 		const struct access_caller caller = access_caller_of(table, bytes_text(refusals->at[i].principal));
 
-		if (caller.entries[0] == NULL && caller.entries[1] == NULL)
+		if (caller.count == 0)
 			refusals->at[kept++] = refusals->at[i];
 	}
 	refusals->count = kept;

@@ -341,9 +341,12 @@ bool access_needs_level_5(const struct access_settings *settings, struct bytes r
 	struct access_grant grant;
 	bool needs = settings->require_erase;
 
-	for (unpack_init(&principals, records); !needs && access_principal_next(&principals, &principal);)
+	for (unpack_init(&principals, records); !needs && access_principal_next(&principals, &principal);) {
+		needs = (principal.roles & ACCESS_ROLE_PROXY) != 0 ||
+			bytes_starts_with(principal.name, bytes_text(PRINCIPAL_GROUP_PREFIX));
 		for (unpack_init(&grants, principal.grants); access_grant_next(&grants, &grant);)
 			needs |= grant.rights > ACCESS_RIGHTS_LEVEL_4;
+	}
 	return needs;
 }
 

@@ -90,8 +90,9 @@ void access_table_encode_redacted(const struct access_table *table, struct packe
 /* Marks the unpacker bad unless the records are canonical and match the digest. */
 void access_table_decode(struct unpacker *unpacker, struct access_table *table);
 
-#define ACCESS_NEEDS_LEVEL_5 "require_erase, and rights other than read, write and home, need feature level 5"
-/* Whether the settings or the encoded records use a rule or right that feature level 4 cannot decode. */
+#define ACCESS_NEEDS_LEVEL_5                                                                                           \
+	"groups, proxies, require_erase, and rights other than read, write and home, need feature level 5"
+/* Whether the settings or the encoded records use anything that feature level 4 cannot decode. */
 bool access_needs_level_5(const struct access_settings *settings, struct bytes records);
 /* For a client below level 5: withholds such a table, so that the client can neither misread nor rewrite it. */
 void access_table_hide_level_5(struct access_table *table);

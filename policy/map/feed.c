@@ -122,14 +122,15 @@ static bool reaches_into_subjects(const struct cluster_map *map, struct bytes pr
 
 const char *map_feed_refusal(const struct cluster_map *map, const struct feed_definition *feed)
 {
-	const char *why;
-
 	if (!name_is_valid(feed->name))
 		return "a feed's name has 1 to 63 letters, digits, '-', '_' or '.', and starts with a letter or digit";
 	if (feed->retain_bytes != 0 && feed->retain_bytes < FEED_RETAIN_BYTES_MIN)
 		return "a feed must retain at least 1 KiB";
-	if (feed->consumer[0] != '\0' && principal_kind_of(bytes_text(feed->consumer), &why) == PRINCIPAL_INVALID)
+	const enum principal_kind consumer = principal_kind_of(bytes_text(feed->consumer), NULL);
+	if (feed->consumer[0] != '\0' && consumer == PRINCIPAL_INVALID)
 		return "a feed's consumer must be a principal, such as client:indexer";
+	if (consumer == PRINCIPAL_USER || consumer == PRINCIPAL_GROUP)
+		return "a feed's consumer must be an application, not a person or a group";
 	if (reaches_into_subjects(map, map_feed_prefix(feed)))
 		return "a feed's prefix cannot be longer than its subject binding's, because every node stores it";
 	return NULL;

@@ -5,17 +5,20 @@
 
 #include "base/operator_name.h"
 
-enum { LABEL_SIZE_MAX = 63 };
+enum { LABEL_SIZE_MAX = 63, PERSON_SIZE_MAX = 100 /* Bytes of the encoded name. */ };
 
 const char *const access_right_names[ACCESS_RIGHT_COUNT + 1] = { "read", "write", "home", "erase", "hold", "list" };
-const char *const access_role_names[ACCESS_ROLE_COUNT + 1] = { "admin", "operator", "auditor" };
+const char *const access_role_names[ACCESS_ROLE_COUNT + 1] = { "admin", "operator", "auditor", "proxy" };
 
 static const char *const kind_prefixes[] = {
 	[PRINCIPAL_CLIENT] = "client:",
 	[PRINCIPAL_ADMIN] = "admin:",
 	[PRINCIPAL_REDIS] = "redis:",
 	[PRINCIPAL_TOKEN] = "token:",
+	[PRINCIPAL_USER] = "user:",
+	[PRINCIPAL_GROUP] = PRINCIPAL_GROUP_PREFIX,
 };
+static const char hex_digits[16] = { '0', '1', '2', '3', '4', '5', '6', '7', '8', '9', 'A', 'B', 'C', 'D', 'E', 'F' };
 
 static struct bytes bytes_after(struct bytes bytes, size_t offset)
 {
@@ -46,8 +49,54 @@ static bool is_user_name(struct bytes name)
 	return name.size > 0 && name.size <= LABEL_SIZE_MAX;
 }
 
+static bool needs_escape(enum principal_kind kind, uint8_t byte)
+{
+	return byte <= ' ' || byte > '~' || byte == '%' || (kind == PRINCIPAL_GROUP && byte == '@');
+}
+
+/* Only the form that principal_encode() writes is valid, because no other could match. */
+static bool is_encoded(enum principal_kind kind, struct bytes name)
+{
+	const uint8_t *text = name.data;
+
+	for (size_t i = 0; i < name.size; i++) {
+		if (kind == PRINCIPAL_GROUP && text[i] == ',')
+			return false;
+		if (!needs_escape(kind, text[i]))
+			continue;
+		if (text[i] != '%' || name.size - i < 3)
+			return false;
+		const char *high = memchr(hex_digits, text[i + 1], sizeof(hex_digits));
+		const char *low = memchr(hex_digits, text[i + 2], sizeof(hex_digits));
+
+		if (high == NULL || low == NULL ||
+			!needs_escape(kind, (uint8_t)((high - hex_digits) * 16 + (low - hex_digits))))
+			return false;
+	}
+	return name.size > 0 && name.size <= (kind == PRINCIPAL_USER ? PERSON_SIZE_MAX : LABEL_SIZE_MAX);
+}
+
+static const char *group_flaw(struct bytes name)
+{
+	struct bytes region = name;
+	const struct bytes group = principal_list_next(&region, '@');
+
+	if (!is_encoded(PRINCIPAL_GROUP, group))
+		return "a group's name has 1 to 63 characters and no comma; write a space, %, @ or a byte outside "
+		       "ASCII as %XX, as in group:Domain%20Users";
+	if (group.size < name.size && !is_label(region))
+		return "@ must be followed by a region's short name; in a group's name, write it as %40";
+	return NULL;
+}
+
 static const char *name_flaw(enum principal_kind kind, struct bytes name)
 {
+	if (kind == PRINCIPAL_GROUP)
+		return group_flaw(name);
+	if (kind == PRINCIPAL_USER)
+		return is_encoded(kind, name) ? NULL
+					      : "a person's name has 1 to 100 characters; write a space, % or a byte "
+						"outside ASCII as %XX";
 	if (kind == PRINCIPAL_REDIS || kind == PRINCIPAL_TOKEN)
 		return is_user_name(name) ? NULL : "a name has 1 to 63 printable ASCII characters and no space";
 	const char *at = kind == PRINCIPAL_CLIENT && name.size > 0 ? memchr(name.data, '@', name.size) : NULL;
@@ -65,11 +114,12 @@ static const char *name_flaw(enum principal_kind kind, struct bytes name)
 
 enum principal_kind principal_kind_of(struct bytes name, const char **why)
 {
-	const char *flaw = "a principal is client:NAME@REGION, client:NAME, admin:NAME, redis:NAME, token:NAME or node";
+	const char *flaw = "a principal is client:NAME@REGION, client:NAME, admin:NAME, redis:NAME, token:NAME, "
+			   "group:NAME, user:NAME or node";
 
 	if (bytes_equal(name, bytes_text(PRINCIPAL_NODE_NAME)))
 		return PRINCIPAL_NODE;
-	for (enum principal_kind kind = PRINCIPAL_CLIENT; kind <= PRINCIPAL_TOKEN; kind++) {
+	for (enum principal_kind kind = PRINCIPAL_CLIENT; kind <= PRINCIPAL_GROUP; kind++) {
 		const struct bytes prefix = bytes_text(kind_prefixes[kind]);
 
 		if (!bytes_starts_with(name, prefix))
@@ -85,17 +135,62 @@ enum principal_kind principal_kind_of(struct bytes name, const char **why)
 
 struct bytes principal_region(struct bytes name)
 {
-	const bool client = bytes_starts_with(name, bytes_text(kind_prefixes[PRINCIPAL_CLIENT]));
-	const char *at = client ? memchr(name.data, '@', name.size) : NULL;
+	const bool regional = bytes_starts_with(name, bytes_text(kind_prefixes[PRINCIPAL_CLIENT])) ||
+			      bytes_starts_with(name, bytes_text(kind_prefixes[PRINCIPAL_GROUP]));
+	const char *at = regional ? memchr(name.data, '@', name.size) : NULL;
 
 	return at != NULL ? bytes_after(name, (size_t)(at - (const char *)name.data) + 1) : bytes_of(NULL, 0);
+}
+
+bool principal_encode(enum principal_kind kind, struct bytes name, char principal[PRINCIPAL_TEXT_MAX])
+{
+	const uint8_t *at = name.data;
+	struct text text;
+
+	assert(kind == PRINCIPAL_USER || kind == PRINCIPAL_GROUP);
+	text_init(&text, principal, PRINCIPAL_TEXT_MAX);
+	text_add(&text, kind_prefixes[kind]);
+	for (size_t i = 0; i < name.size && !text_full(&text); i++) {
+		const char escaped[] = { '%', hex_digits[at[i] >> 4], hex_digits[at[i] & 15] };
+
+		text_add_bytes(&text, needs_escape(kind, at[i]) ? bytes_of(escaped, 3) : bytes_of(at + i, 1));
+	}
+	/* A truncated name is longer than any valid one. */
+	return principal_kind_of(bytes_text(principal), NULL) == kind;
+}
+
+struct bytes principal_list_next(struct bytes *list, char separator)
+{
+	const char *end = list->size > 0 ? memchr(list->data, separator, list->size) : NULL;
+	const struct bytes first = end != NULL ? bytes_of(list->data, (size_t)(end - (const char *)list->data)) : *list;
+
+	*list = end != NULL ? bytes_after(*list, first.size + 1) : bytes_of(NULL, 0);
+	return first;
+}
+
+bool principal_is_person(struct bytes caller)
+{
+	return bytes_starts_with(caller, bytes_text(kind_prefixes[PRINCIPAL_USER]));
+}
+
+struct bytes principal_without_groups(struct bytes caller)
+{
+	return principal_is_person(caller) ? principal_list_next(&caller, ' ') : caller;
+}
+
+struct bytes principal_groups(struct bytes caller)
+{
+	const size_t start = principal_without_groups(caller).size + strlen(" (");
+
+	return caller.size > start ? bytes_of((const char *)caller.data + start, caller.size - start - strlen(")"))
+				   : bytes_of(NULL, 0);
 }
 
 bool principal_matches(struct bytes record, struct bytes caller)
 {
 	const struct bytes region = principal_region(caller);
 
-	return bytes_equal(record, caller) ||
+	return bytes_equal(record, principal_without_groups(caller)) ||
 	       (region.size > 0 && bytes_equal(record, bytes_of(caller.data, caller.size - region.size - 1)));
 }
 
@@ -119,12 +214,23 @@ const char *principal_flaw(struct bytes name, uint8_t roles, bool has_grants)
 
 	if (kind == PRINCIPAL_INVALID)
 		return why;
+	if (kind == PRINCIPAL_USER)
+		return "a person has only the rights of their groups; name a group, written group:NAME";
 	if (kind == PRINCIPAL_ADMIN && has_grants)
 		return "an admin certificate has no place and cannot access keys; grant rights to a client certificate";
 	if ((roles & ACCESS_ROLE_ADMIN) != 0 && kind != PRINCIPAL_ADMIN)
 		return "the admin role is for admin certificates, written admin:NAME";
-	if ((roles & ACCESS_ROLE_AUDITOR) != 0 && kind != PRINCIPAL_ADMIN && kind != PRINCIPAL_TOKEN)
-		return "the auditor role is for admin certificates and tokens, written admin:NAME or token:NAME";
+	if ((roles & ACCESS_ROLE_AUDITOR) != 0 && kind != PRINCIPAL_ADMIN && kind != PRINCIPAL_TOKEN &&
+		kind != PRINCIPAL_GROUP)
+		return "the auditor role is for admin certificates and tokens, written admin:NAME or token:NAME, and "
+		       "for "
+		       "groups";
+	/* The access log stores a proxy's principal with its address. */
+	if ((roles & ACCESS_ROLE_PROXY) != 0 &&
+		(kind != PRINCIPAL_CLIENT || principal_region(name).size == 0 || name.size >= ORIGIN_TEXT_MAX))
+		return "the proxy role is for one region's client certificate, written client:NAME@REGION in at most "
+		       "63 "
+		       "characters";
 	if ((roles & ACCESS_ROLE_OPERATOR) != 0)
 		return "the operator role cannot be assigned; it comes with an operator certificate from the region's "
 		       "CA";

@@ -1,5 +1,6 @@
 /* See server/http/auth.h. A caller is the principal of its certificate, of a token in the access table, or of the
- * node's own token (token:default). A token in the table replaces the node's token of the same name. */
+ * node's own token (token:default). A token in the table replaces the node's token of the same name. A certificate with
+ * the proxy role is never a caller itself: each of its requests names a person. */
 #include "server/http/auth.h"
 
 #include <stdio.h>
@@ -8,6 +9,7 @@
 #include "base/log.h"
 #include "base/text.h"
 #include "server/http/http_internal.h"
+#include "server/http/proxy.h"
 #include "wire/tls.h"
 
 #define TOKEN_KIND    "token:"
@@ -157,13 +159,58 @@ static const char *certificate_flaw(enum certificate_role role, enum route_rule 
 	return "a node certificate cannot be used for this request";
 }
 
-static bool accept_certificate(struct http *http, struct visit *visit, enum route_rule rule)
+static bool is_proxy(const struct http *http, const char *principal)
+{
+	const struct access_caller caller = access_caller_of(front_table(&http->access), bytes_text(principal));
+
+	return (access_roles(&caller) & ACCESS_ROLE_PROXY) != 0;
+}
+
+static bool refuse_proxy_fields(struct http *http, struct visit *visit)
+{
+	http_refuse(http, visit, 403, "DOM-H003", "only a proxy may name a person",
+		"the request has " PROXY_USER_FIELD " or " PROXY_GROUPS_FIELD
+		", but no certificate with the proxy role",
+		"remove these fields, or run `domctl access role client:NAME@REGION proxy` for the proxy's "
+		"certificate");
+	return false;
+}
+
+/* The visitor is a proxy, and becomes the person that the request names. */
+static bool accept_person(struct http *http, struct visit *visit, const struct http_request *request)
+{
+	struct visitor *visitor = visit_visitor(visit);
+	const struct dom_actor proxy = visitor->actor;
+	const char *why;
+
+	if (!front_enforces(&http->access)) {
+		http_refuse(http, visit, 403, "DOM-H003", "single sign-on needs access control",
+			"while it is off, everybody who can sign in would have all keys", "run `domctl access enable`");
+		return false;
+	}
+	const unsigned status = proxy_read_person(front_table(&http->access), request, &proxy, &visitor->actor, &why);
+	if (status != 0) {
+		http_refuse(http, visit, status, status == 400 ? "DOM-H002" : "DOM-H003",
+			"the proxy's request was rejected", why, "see docs/operations/single-sign-on.md");
+		return false;
+	}
+	visitor->proof = PROOF_PROXY;
+	return true;
+}
+
+static bool accept_certificate(
+	struct http *http, struct visit *visit, const struct http_request *request, enum route_rule rule)
 {
 	struct visitor visitor = { .proof = PROOF_CERTIFICATE };
 	const char *why;
 
 	if (http->sources.identify(http->sources.arg, visit_tls(visit), &visitor, &why)) {
+		visit_peer_host(visit, visitor.actor.origin, sizeof(visitor.actor.origin));
 		*visit_visitor(visit) = visitor;
+		if (is_proxy(http, visitor.actor.principal))
+			return accept_person(http, visit, request);
+		if (proxy_has_fields(request))
+			return refuse_proxy_fields(http, visit);
 		why = certificate_flaw(visitor.role, rule);
 		if (why == NULL)
 			return true;
@@ -216,7 +263,9 @@ static bool authenticate(
 		return false;
 	}
 	if (visit_tls(visit) != NULL && tls_peer_certificate(visit_tls(visit)) != NULL)
-		return accept_certificate(http, visit, rule);
+		return accept_certificate(http, visit, request, rule);
+	if (proxy_has_fields(request))
+		return refuse_proxy_fields(http, visit);
 	const enum status status = check_token(http, request, &visitor);
 	if (status == STATUS_DENIED)
 		return accept_anonymous(http, visit, request, rule);
@@ -326,7 +375,8 @@ bool auth_viewer_may_read(const struct http *http, const struct visitor *visitor
 {
 	const struct access_caller caller = caller_of(http, visitor);
 
-	if (visitor->proof != PROOF_NODE_TOKEN && visitor->proof != PROOF_CLUSTER_TOKEN)
+	if (visitor->proof != PROOF_NODE_TOKEN && visitor->proof != PROOF_CLUSTER_TOKEN &&
+		visitor->proof != PROOF_PROXY)
 		return false;
 	return !front_enforces(&http->access) || (access_rights(&caller, prefix) & ACCESS_READ) != 0;
 }
@@ -364,7 +414,8 @@ bool auth_admit(struct http *http, struct visit *visit, const struct http_reques
 	}
 	if (!authenticate(http, visit, request, rule))
 		return false;
-	visit_peer_host(visit, visitor->actor.origin, sizeof(visitor->actor.origin));
+	if (!visitor->certified)
+		visit_peer_host(visit, visitor->actor.origin, sizeof(visitor->actor.origin));
 	visitor->viewing = rule == ROUTE_VIEWER || rule == ROUTE_AUDIT;
 	if (visitor->viewing)
 		return allows_viewing(http, visit, rule);
@@ -396,6 +447,8 @@ static bool may_stay(void *arg, struct visit *visit)
 			LOG_S("why", why));
 		return false;
 	}
+	if (visitor->proof == PROOF_PROXY && (!is_proxy(http, now.actor.principal) || !front_enforces(&http->access)))
+		return false;
 	if ((visitor->proof == PROOF_NODE_TOKEN || visitor->proof == PROOF_CLUSTER_TOKEN) &&
 		!token_is_current(http, visitor))
 		return false;

@@ -11,7 +11,7 @@ enum route_rule {
 	ROUTE_PUBLIC,
 	ROUTE_EXPLAIN, /* For viewers, and for principals with any right on the key. */
 	ROUTE_VIEWER,  /* For the admin and auditor roles. */
-	ROUTE_AUDIT,   /* For those roles with a token. The handler also checks the rights on the key. */
+	ROUTE_AUDIT,   /* For those roles with a token or proxy. The handler also checks the rights on the key. */
 	ROUTE_DATA,    /* The handler checks the rights on the key, with auth_allows_key() or auth_allows_prefix(). */
 };
 
@@ -23,7 +23,7 @@ bool auth_allows_key(struct http *http, struct visit *visit, uint8_t rights, str
 bool auth_allows_describing(struct http *http, struct visit *visit, struct bytes key) MUST; /* Any right. */
 bool auth_allows_prefix(struct http *http, struct visit *visit, struct bytes prefix) MUST;  /* Read, on some key. */
 bool auth_allows_reading_subject(struct http *http, struct visit *visit, struct bytes name) MUST;
-/* For a viewer route: whether the caller has a token with the read right on every key with the prefix. */
+/* For a viewer route: whether the caller is a token or a person with the read right on every key with the prefix. */
 bool auth_viewer_may_read(const struct http *http, const struct visitor *visitor, struct bytes prefix);
 bool auth_is_viewer(const struct http *http, const struct visitor *visitor);
 

@@ -430,6 +430,9 @@ static bool start(struct feed_request *asked, const struct http_request *request
 		asked->call = dom_feed_list(asked->http->client, &options);
 		return true;
 	}
+	if (visit_visitor(asked->visit)->proof == PROOF_PROXY)
+		return refuse(asked, 403, HTTP_DENIED_CODE, "access denied",
+			"a feed's consumer must be an application, not a person");
 	if (!read_path(asked, request))
 		return false;
 	if (asked->action == FEED_CREATE)

@@ -8,6 +8,7 @@
 #include <strings.h>
 
 #include "base/text.h"
+#include "server/http/proxy.h"
 
 enum { NAMES_MAX = 8, NAME_TEXT_MAX = 48, ROUTE_PARAMETERS_MAX = 32 };
 static_assert((NAMES_MAX + 1) * (NAME_TEXT_MAX + sizeof(", ?%00...")) <= IGNORED_TEXT_MAX, "the warning fits");
@@ -70,6 +71,8 @@ static bool asks_for_behaviour(struct bytes name, struct bytes value)
 {
 	if (position_in("Content-Encoding", name, strncasecmp) == 0)
 		return value.size > 0 && position_in("identity", value, strncasecmp) < 0;
+	if (position_in(PROXY_USER_FIELD "," PROXY_GROUPS_FIELD, name, strncasecmp) >= 0)
+		return false;
 	return http_has_prefix(name, "Dom-") ||
 	       position_in("If-Match,If-None-Match,If-Unmodified-Since", name, strncasecmp) >= 0;
 }

@@ -110,7 +110,8 @@ static bool shows_prefix(struct http *http, struct visit *visit, const struct fe
 	if (!auth_viewer_may_read(http, visit_visitor(visit), map_feed_prefix(feed)))
 		return false;
 	judge_prefix(map, map_feed_prefix(feed), home != NULL ? home->name : "", &http->place, &judgement);
-	return judgement.code == NULL;
+	return judgement.code == NULL &&
+	       kv_prefix_barred(http, visit, map_feed_prefix(feed), home != NULL ? home->name : "", &judgement) == NULL;
 }
 
 static void answer_feeds(struct http *http, struct visit *visit)

@@ -276,13 +276,17 @@ static void on_archived(dom_call *call, void *arg)
 
 /* --- what this place may see ----------------------------------------------------------------------------- */
 
-/* Why the policy's log is not shown at this node's place, in `judgement`. False if it is. */
-static bool is_withheld(const struct http *http, const struct policy *policy, struct judgement *judgement)
+/* Why the policy's log is not shown at this node's place, or at a proxy's, in `judgement`. False if it is. */
+static bool is_withheld(const struct search *search, const struct policy *policy, struct judgement *judgement)
 {
+	const struct http *http = search->http;
+	const struct visitor *visitor = visit_visitor(search->visit);
 	struct site site;
 
 	judgement->code = NULL;
 	if (map_site(map_of(http), &http->place, &site))
+		judge_policy(policy, &site, false, judgement);
+	if (judgement->code == NULL && visitor->certified && map_site(map_of(http), &visitor->place, &site))
 		judge_policy(policy, &site, false, judgement);
 	if (judgement->code == NULL && !access_log_is_kept_at(map_of(http), policy, &http->place)) {
 		judgement->code = "DOM-R002";
@@ -304,7 +308,7 @@ static void choose_logs(struct search *search, const struct map_binding *binding
 
 		if (policy == NULL)
 			continue;
-		if (is_withheld(search->http, policy, &judgement)) {
+		if (is_withheld(search, policy, &judgement)) {
 			subject_access_gap(search->found, map, log, "withheld", judgement.reason);
 			continue;
 		}
@@ -362,7 +366,7 @@ static void on_home(dom_call *call, void *arg)
 		   (dom_call_status(call) == DOM_OK && home == NULL)) {
 		refuse_busy(http, search->visit, "the rules changed during the request");
 	} else {
-		if (home != NULL && is_withheld(http, home, &judgement))
+		if (home != NULL && is_withheld(search, home, &judgement))
 			subject_access_withhold_readers(search->found,
 				http_error(judgement.code, "refused by a residency rule", judgement.reason,
 					"ask a node in a region that may store and read the subject's home"));
@@ -424,6 +428,7 @@ void subject_access_serve(struct http *http, struct visit *visit, const struct h
 		return;
 	}
 	options.actor = &visit_visitor(visit)->actor;
+	options.read_for = visit_visitor(visit)->certified ? visit_visitor(visit)->place.text : NULL;
 	options.timeout_ms = ASK_TIMEOUT_MS;
 	search->deadline_ns = clock_boot_ns() + SEARCH_TIMEOUT_MS * MS_NS;
 	search->found = subject_access_new();

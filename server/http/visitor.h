@@ -7,7 +7,14 @@
 #include "policy/place.h"
 #include "wire/certificate.h"
 
-enum visitor_proof { PROOF_NONE, PROOF_LOOPBACK, PROOF_NODE_TOKEN, PROOF_CLUSTER_TOKEN, PROOF_CERTIFICATE };
+enum visitor_proof {
+	PROOF_NONE,
+	PROOF_LOOPBACK,
+	PROOF_NODE_TOKEN,
+	PROOF_CLUSTER_TOKEN,
+	PROOF_CERTIFICATE,
+	PROOF_PROXY, /* The actor is a person. The certificate and its place are the proxy's. */
+};
 
 struct visitor {
 	enum visitor_proof proof;   /* Of the connection's latest authenticated request. */

@@ -220,7 +220,7 @@ int run_access_role(const struct invocation *invocation)
 	char what[WHAT_MAX];
 
 	if (command.flags == 0 && strcmp(role, "none") != 0)
-		return fail(invocation, "DOM-U003", "invalid role", "use admin, auditor or none", "'%s'", role);
+		return fail(invocation, "DOM-U003", "invalid role", "use admin, auditor, proxy or none", "'%s'", role);
 	int code = access_session_open(&command.session, invocation);
 	if (code == EXIT_OK)
 		code = access_principal_argument(

@@ -83,6 +83,9 @@ int access_principal_argument(
 		snprintf(shortened, sizeof(shortened), "%.*s@%s", (int)(at - text), text, region->name);
 	if (!principal_parse(region != NULL ? shortened : text, kind, name, &why))
 		return fail(session->invocation, "DOM-G002", "invalid principal", why, "'%s'", text);
+	if (principal_is_person(bytes_text(name)))
+		return fail(session->invocation, "DOM-G002", "wrong kind of principal",
+			principal_flaw(bytes_text(name), 0, false), "'%s'", text);
 	return access_check_region(session, name);
 }
 

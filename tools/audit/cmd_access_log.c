@@ -30,6 +30,9 @@ static int parse_filter(const struct invocation *invocation, struct access_query
 
 	if (name != NULL && !principal_parse(name, PRINCIPAL_CLIENT, principal, &why))
 		return fail(invocation, "DOM-U003", "invalid principal", why, "--principal %s", name);
+	if (name != NULL && principal_kind_of(bytes_text(principal), NULL) == PRINCIPAL_GROUP)
+		return fail(invocation, "DOM-U003", "the log cannot be searched by group",
+			"name a person, as user:NAME", "--principal %s", name);
 	filter->principal = name != NULL ? principal : NULL;
 	if (only != NULL)
 		filter->only = strcmp(only, "reads") == 0    ? CLASS_READS
@@ -228,7 +231,8 @@ static void print_tables(const struct invocation *invocation, const struct acces
 		{ .title = "POLICY", .field = "policy", .wide = true },
 		{ .title = "NODE", .field = "node", .wide = true },
 		{ .title = "SIGNED", .field = "signed", .wide = true },
-		{ .title = "ANCESTOR", .field = "ancestor", .wide = true }, { 0 } };
+		{ .title = "ANCESTOR", .field = "ancestor", .wide = true },
+		{ .title = "PROXY", .field = "proxy", .wide = true }, { 0 } };
 	static const struct column gap_columns[] = { { .title = "NODE", .field = "node" },
 		{ .title = "POLICY", .field = "policy" }, { .title = "REASON", .field = "reason" },
 		{ .title = "FROM", .field = "from" }, { .title = "UNTIL", .field = "until" },

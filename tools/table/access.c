@@ -38,10 +38,11 @@ static const struct command access_commands[] = {
 		.arguments = "PRINCIPAL ROLE",
 		.argument_min = 2,
 		.argument_max = 2,
-		.complete = COMPLETE_NOTHING " admin|auditor|none",
+		.complete = COMPLETE_NOTHING " admin|auditor|proxy|none",
 		.summary = "make an admin certificate an administrator or a read-only auditor",
-		.detail = "ROLE is admin, auditor or none. A token may be an auditor too. Region operators need\n"
-			  "no role: their certificate comes from the region's CA.",
+		.detail = "ROLE is admin, auditor, proxy or none. A token or group may be an auditor too. A proxy is\n"
+			  "a client certificate that names people on the HTTP port, for single sign-on. Region\n"
+			  "operators need no role: their certificate comes from the region's CA.",
 		.example = "domctl access role admin:kim auditor",
 		.kind = "ChangeResult",
 		.mutates = true,

@@ -28,17 +28,19 @@ static bool has_limits(struct node_rate *rate, const struct access_table *table)
 	return rate->has_limits;
 }
 
+/* A client has the limit of its most specific record, and a person the highest of their groups. */
 static struct rate_limit limit_of(const struct access_table *table, const char *principal)
 {
 	const struct access_caller caller = access_caller_of(table, bytes_text(principal));
-	for (unsigned i = 0; i < CALLER_ENTRIES; i++) {
-		if (caller.entries[i] == NULL)
-			continue;
+	struct rate_limit limit = { 0 };
+
+	for (unsigned i = 0; i < caller.count; i++) {
 		const struct access_principal record = access_table_principal(table, caller.entries[i]);
-		if (record.rate != 0)
-			return (struct rate_limit){ record.rate, record.burst };
+
+		if (record.rate > limit.rate && (limit.rate == 0 || principal_is_person(bytes_text(principal))))
+			limit = (struct rate_limit){ record.rate, record.burst };
 	}
-	return (struct rate_limit){ table->settings.rate, table->settings.burst };
+	return limit.rate != 0 ? limit : (struct rate_limit){ table->settings.rate, table->settings.burst };
 }
 
 struct rate_limit node_rate_limit(struct node *node, const char *principal)
@@ -60,7 +62,7 @@ static uint64_t take_tokens(
 	struct node_rate *rate, const struct rate_request *request, struct rate_limit limit, uint64_t now_ns)
 {
 	static const uint8_t key[HASH_SECRET_SIZE]; /* The names are authenticated, so the hash needs no secret. */
-	const struct hash128 principal = hash_keyed(bytes_text(request->principal), key);
+	const struct hash128 principal = hash_keyed(principal_without_groups(bytes_text(request->principal)), key);
 
 	if (rate->limiter == NULL) {
 		rate->limiter = malloc(sizeof(*rate->limiter));

@@ -115,14 +115,30 @@ enum hold_concern hold_concern_of(const struct message_request *ask)
 		       : CONCERN_NONE;
 }
 
+/* A person's origin starts with the proxy's principal. */
+static struct bytes author_of(const struct dom_actor *actor, char author[HOLD_AUTHOR_MAX])
+{
+	struct bytes origin = bytes_text(actor->origin);
+	struct text text;
+
+	text_init(&text, author, HOLD_AUTHOR_MAX);
+	text_add_bytes(&text, principal_without_groups(bytes_text(actor->principal)));
+	if (principal_is_person(bytes_text(actor->principal))) {
+		text_add(&text, " via ");
+		text_add_bytes(&text, principal_list_next(&origin, ' '));
+	}
+	return bytes_text(author);
+}
+
 struct buffer *hold_edit_keep(const struct client_request *request)
 {
 	uint8_t encoded[HOLD_EDIT_SIZE_MAX];
+	char author[HOLD_AUTHOR_MAX];
 	struct hold_edit edit;
 
 	if (!hold_edit_decode(request->message->ask.value, &edit))
 		return NULL;
-	edit.hold.author = bytes_text(request->actor->principal);
+	edit.hold.author = author_of(request->actor, author);
 	return buffer_copy(hold_edit_encode(&edit, encoded));
 }
 
