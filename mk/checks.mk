@@ -43,7 +43,7 @@ help:
 	  'make cluster         tests with real processes and injected faults; FILTER=kill selects by name' \
 	  'make upgrade-from    test a rolling upgrade from an older commit; REVISION=HEAD~1' \
 	  'make fuzz            a short fixed run of each fuzzer; FUZZER=name selects one, and INPUT=file replays an input' \
-	  'make fresh           JOB=readme|tutorial|packages|arm64 in a new Debian root; DEBIAN=bookworm|trixie; root' \
+	  'make fresh           JOB=readme|tutorial|packages|systemd|azure|arm64 in a new Debian root; DEBIAN=bookworm|trixie; root' \
 	  'make tsan-lan3       three nodes under ThreadSanitizer' \
 	  '' \
 	  'Benchmarks' \
@@ -259,8 +259,13 @@ clean:
 # One job of tests/run-fresh in a new Debian root. Needs root and a network.
 .PHONY: fresh
 fresh:
-	$(Q)tests/checks/deps debootstrap=file:/usr/sbin/debootstrap
-	$(Q)tests/run-fresh $(or $(DEBIAN),bookworm) $(or $(JOB),readme)
+	$(Q)tests/checks/deps debootstrap=file:/usr/sbin/debootstrap $(FRESH_DEPS)
+	$(Q)OUT=$(abspath $(OUT)) BUILD=$(abspath $(BUILD)) tests/run-fresh $(or $(DEBIAN),bookworm) $(or $(JOB),readme)
+ifeq ($(JOB),azure)
+fresh: all
+fresh: DEBIAN ?= trixie
+fresh: FRESH_DEPS = iproute2=cmd:ip
+endif
 
 .PHONY: check-kubernetes
 check-kubernetes: $(OUT)/bin/domctl

@@ -24,3 +24,11 @@ compat: $(foreach r,$(RELEASES),$(call released,$(r))/built) all drivers $(OUT)/
 	$(addprefix driver-tests-,$(DRIVERS))
 	$(Q)OUT=$(abspath $(OUT)) BUILD=$(abspath $(BUILD)) tests/compat/run \
 	  $(foreach r,$(RELEASES),$(call released,$(r)) $(LEVEL_$(r)) '$(strip $(call compat_tests,$(r)))')
+
+# `make fresh JOB=systemd` upgrades the packages of the newest release to those of this tree.
+ifeq ($(JOB),systemd)
+NEWEST_RELEASE := $(call released,$(lastword $(RELEASES)))
+fresh: all $(NEWEST_RELEASE)/built
+fresh: FRESH_DEPS = $(DEB_DEPS) systemd-container=cmd:systemd-nspawn
+fresh: export RELEASED = $(NEWEST_RELEASE)
+endif

@@ -36,6 +36,14 @@ unseal_vault() {
 
 # Sets VAULT_URL, VAULT_CA and VAULT_PID, and mounts the transit engine.
 start_vault() {
+	local dir=$SCRATCH/vault
+	configure_vault 'storage "inmem" {}'
+	env -i PATH="$PATH" HOME="$dir" setpriv --pdeathsig KILL "$VAULT" server -config "$dir/config.hcl" >"$dir/log" 2>&1 &
+	VAULT_PID=$!
+	disown "$VAULT_PID"
+	initialize_vault
+}
+configure_vault() { # the storage stanza
 	local dir=$SCRATCH/vault port
 	mkdir -p "$dir"
 	port=$(free_ports 1)
@@ -43,7 +51,7 @@ start_vault() {
 	openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 2 -subj /CN=vault -keyout "$dir/tls.key" \
 		-addext subjectAltName=IP:127.0.0.1 -out "$VAULT_CA" 2>/dev/null
 	cat >"$dir/config.hcl" <<END
-storage "inmem" {}
+$1
 listener "tcp" {
   address = "127.0.0.1:$port"
   tls_cert_file = "$VAULT_CA"
@@ -53,10 +61,9 @@ api_addr = "$VAULT_URL"
 disable_clustering = true
 disable_mlock = true
 END
-	env -i PATH="$PATH" HOME="$dir" setpriv --pdeathsig KILL "$VAULT" server -config "$dir/config.hcl" >"$dir/log" 2>&1 &
-	VAULT_PID=$!
-	disown "$VAULT_PID"
-	wait_until 60 vault_curl sys/seal-status || setup_failed "Vault does not start: $(tail -n 1 "$dir/log")"
+}
+initialize_vault() {
+	wait_until 60 vault_curl sys/seal-status || setup_failed "Vault does not start: $(tail -n 1 "$SCRATCH/vault/log")"
 	vault_post sys/init '{"secret_shares": 1, "secret_threshold": 1}'
 	read -r VAULT_ROOT VAULT_UNSEAL < <(json 'd["root_token"], d["keys"][0]' <<<"$output")
 	unseal_vault
@@ -78,6 +85,18 @@ issue_vault_token() { # key, file
 	mv "$2.new" "$2"
 }
 revoke_vault_token() { vault_post auth/token/revoke "{\"token\": \"$(cat "$1")\"}"; } # file
+
+# Writes $SCRATCH/agent.hcl from the configuration in the manual, and the role's credentials.
+configure_vault_agent() { # Vault policies as JSON, seconds for which a token is valid, directory of the token file
+	local role=auth/approle/role/domicile
+	vault_post sys/auth/approle '{"type": "approle"}'
+	vault_post "$role" "{\"token_policies\": $1, \"token_ttl\": $2}"
+	vault_curl "$role/role-id" | json 'd["data"]["role_id"]' >"$SCRATCH/role-id"
+	vault_curl "$role/secret-id" --data '{}' | json 'd["data"]["secret_id"]' >"$SCRATCH/secret-id"
+	sed -n '/^vault {/,/^```$/p' "$HERE/../../docs/operations/key-services.md" |
+		sed "\$d; s|https://[^\"]*|$VAULT_URL|; s|/etc/vault-agent|$SCRATCH|; s|/run/vault-agent|$3|" >"$SCRATCH/agent.hcl"
+	grep -qF "\"$VAULT_URL\"" "$SCRATCH/agent.hcl" || { fail "the page has no configuration of Vault Agent"; finish; }
+}
 
 # A node with SOFTHSM2_CONF=DIR/softhsm2.conf uses the token in DIR/tokens. Its label is "hsm", and its PIN is in DIR/pin.
 disconnect_hsm() { mv "$1/tokens" "$1/away"; } # DIR

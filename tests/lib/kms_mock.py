@@ -1,9 +1,8 @@
-"""Stands in for `aws`, `gcloud` or `az`, and accepts only the calls that deploy/kms/domicile-kms should make.
+"""Stands in for `aws` or `gcloud`, and accepts only the calls that deploy/kms/domicile-kms should make.
 
 usage: kms_mock.py TOOL ARGUMENT...
 
 With MOCK_ERROR set, it prints that to standard error and exits with MOCK_STATUS.
-MOCK_VERSION is the newest version of the Azure key, and MOCK_DISABLED a version that is disabled.
 """
 import base64
 import os
@@ -34,17 +33,7 @@ if tool == "aws":
     source, field = ("--plaintext", "CiphertextBlob") if "encrypt" in words else ("--ciphertext-blob", "Plaintext")
     assert (words[0], flag(source), flag("--query"), flag("--output")) == ("kms", "fileb:///dev/stdin", field, "text")
     print(base64.b64encode(transform(data, flag("--key-id") + flag("--region"))).decode())
-elif tool == "gcloud":
+else:
     assert (words[0], flag("--plaintext-file"), flag("--ciphertext-file")) == ("kms", "-", "-")
     assert os.environ["CLOUDSDK_CORE_DISABLE_FILE_LOGGING"] == "true"
     sys.stdout.buffer.write(transform(data, flag("--key")))
-else:
-    assert words[:2] == ["keyvault", "key"]
-    assert (flag("--value"), flag("--data-type"), flag("--output")) == ("@-", "base64", "tsv")
-    kid = flag("--id")
-    if kid.count("/") == 4:
-        kid += "/" + os.environ.get("MOCK_VERSION", "a") * 32
-    if kid[-1] == os.environ.get("MOCK_DISABLED"):
-        sys.exit(f"ERROR: (Forbidden) Operation {words[2]} is not allowed on a disabled key.")
-    result = base64.b64encode(transform(base64.b64decode(data, validate=True), kid)).decode()
-    print({"result": result, "join(' ', [kid, result])": f"{kid} {result}"}[flag("--query")])
