@@ -54,11 +54,15 @@ def check_audit(world: World, command: tuple[str, ...]) -> None:
     cluster = world.site.cluster
     may_fail = bool(cluster.lost_nodes) or len(cluster.healthy) < len(cluster.nodes)
     must_verify = has_whole_history(world) and command != ACCESS
+    proof = cluster.home / "proof.json"
     for _ in attempts():
+        proof.unlink(missing_ok=True)
         result = run_audit(world, command)
         if result.exit == VERIFIED and command == VERIFY and (gap := known_gap(world)):
             world.report(Invariant.VERDICT, f"{result.verb} exits with 0 although {gap}", str(result))
         if command == PROOF and result.exit in (VERIFIED, INCOMPLETE) and not may_fail:
+            if result.exit == INCOMPLETE and not proof.exists():  # A new node has yet to publish its ledger's head.
+                continue
             result = run_audit(world, ("audit", "check", "proof.json", "--cas", "all-cas.pem"))
         if may_fail or result.exit in (VERIFIED, FINDINGS) or (result.exit == INCOMPLETE and not must_verify):
             return
