@@ -7,6 +7,7 @@
 #include "tools/cli/form.h"
 #include "tools/cli/output.h"
 #include "tools/cli/session.h"
+#include "tools/erasure/preview.h"
 #include "tools/erasure/report.h"
 
 static int count_keys(struct session *session, dom_bytes key, bool prefix, const dom_options *options)
@@ -19,12 +20,16 @@ static int count_keys(struct session *session, dom_bytes key, bool prefix, const
 		return fail(session->invocation, "DOM-X001", "out of memory", NULL, NULL);
 	const enum dom_status read = dom_call_wait(call), status = dom_call_is_large(call, 0) ? DOM_OK : read;
 	const size_t count = status == DOM_OK ? dom_call_rows(call) : 0;
-	if (status == DOM_OK || status == DOM_NOT_FOUND)
-		printf("would delete %s%zu key%s; nothing was changed\n", dom_call_more(call) ? "more than " : "",
-			count, count == 1 ? "" : "s");
-	else
+	if (status != DOM_OK && status != DOM_NOT_FOUND)
 		code = fail(session->invocation, error_code_of(status, false), "cannot count the keys", NULL, "%s",
 			dom_call_message(call));
+	if (code == EXIT_OK)
+		code = session_refresh(session);
+	if (code == EXIT_OK)
+		code = preview_keys(session, key, prefix, call);
+	if (code == EXIT_OK)
+		printf("would delete %s%zu key%s; nothing was changed\n", dom_call_more(call) ? "more than " : "",
+			count, count == 1 ? "" : "s");
 	dom_call_free(call);
 	return code;
 }

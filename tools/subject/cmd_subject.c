@@ -20,6 +20,7 @@
 #include "tools/cli/form.h"
 #include "tools/cli/output.h"
 #include "tools/cli/subject_home.h"
+#include "tools/erasure/preview.h"
 #include "tools/erasure/report.h"
 #include "tools/subject/command.h"
 
@@ -280,9 +281,14 @@ static int purge_former_home(const struct subject_command *command, const struct
 /* Fails with the reason and a suggested fix if the subject has no home, or this client may not move it. */
 static int check_move(struct subject_command *command)
 {
-	const int code = look_up(command, false);
+	int code = look_up(command, false);
 
-	return code == EXIT_OK ? check_access(command) : code;
+	if (code == EXIT_OK)
+		code = check_access(command);
+	if (code == EXIT_OK && command->wanted->retain_s < preview_retain_s(&command->session, command->call))
+		code = fail(command->invocation, error_code_of(DOM_HELD, false), command->failure, NULL,
+			"policy %s retains keys for a shorter time than the subject's home", command->wanted->name);
+	return code;
 }
 
 /* The checks cost a round trip to the home, so they run only to explain a refusal. */
@@ -427,6 +433,8 @@ int run_subject_erase(const struct invocation *invocation)
 		!may_write_missing_home(&command))
 		fputs("note: nothing was recorded for backups; add --wait to keep the subject out of later restores\n",
 			stderr);
+	if (code == EXIT_OK && invocation->dry_run)
+		code = preview_subject(&command.session, subject_command_name(&command), command.call);
 	if (code == EXIT_OK)
 		code = invocation->dry_run ? report_dry_run(&command) : erase(&command);
 	return subject_command_end(&command, code);
