@@ -13,7 +13,7 @@
 #include "policy/map/outage.h"
 #include "policy/map/subject.h"
 
-enum { INQUIRY_MS = 2500, PAUSE_MS = 25 };
+enum { INQUIRY_MS = 2500, LISTING_MS = 10000, PAUSE_MS = 25 };
 
 struct polled_node {
 	uint64_t due_ns; /* Of the next poll; UINT64_MAX once its answer is final. */
@@ -26,6 +26,7 @@ struct inquiry {
 	struct erase_request request; /* Only the nodes' IDs are valid after the first step. */
 	struct buffer *body;	      /* Of every poll; NULL before the first step. */
 	struct polled_node *nodes;    /* In the order of the request. */
+	bool with_targets;
 };
 
 static void release(struct composite *composite)
@@ -37,9 +38,11 @@ static void release(struct composite *composite)
 }
 
 /* NULL: no memory. */
-static struct buffer *encode_poll(const struct erase_request *request, uint64_t nonce, const struct subject *subject)
+static struct buffer *encode_poll(
+	const struct erase_request *request, uint64_t nonce, const struct subject *subject, bool with_targets)
 {
 	const struct erase_query query = { .evidence = true,
+		.level5 = with_targets,
 		.known = bytes_of(subject->binding->prefix, subject->binding->prefix_size),
 		.subject = subject->hash };
 	const struct erase_start start = { .ns = nonce };
@@ -83,7 +86,8 @@ static enum status plan(const struct dom_call *call, struct inquiry *inquiry)
 	if (status != STATUS_OK)
 		return status;
 	inquiry->nodes = calloc(inquiry->request.node_count, sizeof(*inquiry->nodes));
-	inquiry->body = encode_poll(&inquiry->request, nonce, &subject);
+	inquiry->body = encode_poll(
+		&inquiry->request, nonce, &subject, inquiry->with_targets && map_feature(map, FEATURE_ERASE_FOUND));
 	return inquiry->nodes != NULL && inquiry->body != NULL ? STATUS_OK : STATUS_NO_MEMORY;
 }
 
@@ -138,6 +142,8 @@ static void finish(struct dom_call *call, const struct inquiry *inquiry)
 		state.recorded_us = own->recorded_us > state.recorded_us ? own->recorded_us : state.recorded_us;
 		for (unsigned j = 0; j < own->wait_count; j++)
 			erase_state_add_wait(&state, &own->waits[j]);
+		for (unsigned j = 0; j < own->target_count; j++)
+			erase_state_add_target(&state, own->targets[j]);
 	}
 	if (state.erased_us == 0)
 		state.erased_us = state.recorded_us;
@@ -191,19 +197,31 @@ static void step(struct dom_call *call)
 		finish(call, inquiry);
 }
 
-dom_call *client_erasure_state(dom_client *client, dom_bytes subject)
+static dom_call *submit(dom_client *client, dom_bytes subject, bool with_targets)
 {
 	static const struct bytes none;
 	struct inquiry *inquiry = calloc(1, sizeof(*inquiry));
-	struct dom_call *call = inquiry == NULL ? NULL
-						: call_new(client, &call_kind_composite,
-							  bytes_of(subject.data, subject.size), none, none, INQUIRY_MS);
+	struct dom_call *call = inquiry == NULL
+					? NULL
+					: call_new(client, &call_kind_composite, bytes_of(subject.data, subject.size),
+						  none, none, with_targets ? LISTING_MS : INQUIRY_MS);
 
 	if (call == NULL) {
 		free(inquiry);
 		return NULL;
 	}
+	inquiry->with_targets = with_targets;
 	inquiry->composite.step = step;
 	inquiry->composite.release = release;
 	return composite_submit(call, &inquiry->composite);
+}
+
+dom_call *client_erasure_state(dom_client *client, dom_bytes subject)
+{
+	return submit(client, subject, false);
+}
+
+dom_call *client_erasure_state_with_targets(dom_client *client, dom_bytes subject)
+{
+	return submit(client, subject, true);
 }

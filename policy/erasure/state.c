@@ -31,9 +31,30 @@ bool erase_state_has_reached(const struct erase_state *state, enum erase_stage s
 	return state->erased_us != 0;
 }
 
+void erase_state_add_target(struct erase_state *state, struct erase_target_state target)
+{
+	state->has_targets = true;
+	for (struct erase_target_state *at = state->targets; at < state->targets + state->target_count; at++) {
+		if (at->id == target.id) {
+			at->is_clear &= target.is_clear;
+			return;
+		}
+	}
+	if (state->target_count < BACKUP_TARGETS_MAX)
+		state->targets[state->target_count++] = target;
+}
+
+bool erase_state_target_is_clear(const struct erase_state *state, uint64_t id)
+{
+	for (const struct erase_target_state *at = state->targets; at < state->targets + state->target_count; at++)
+		if (at->id == id)
+			return at->is_clear && !state->has_gaps;
+	return false;
+}
+
 static void state_codec(struct codec codec, struct erase_state *state)
 {
-	CODEC_FLAGS(codec, &state->is_final, &state->has_gaps);
+	CODEC_FLAGS(codec, &state->is_final, &state->has_gaps, &state->has_targets);
 	codec_u64(codec, &state->erased_us);
 	codec_u64(codec, &state->recorded_us);
 	CODEC_COUNT(codec, uint8_t, state->wait_count, ERASE_WAITS_MAX);
@@ -41,6 +62,15 @@ static void state_codec(struct codec codec, struct erase_state *state)
 		codec_enum(codec, &at->stage, ERASE_STAGE_DISKS, ERASE_STAGES - 1);
 		codec_u64(codec, &at->since_us);
 		CODEC_TEXT(codec, at->text);
+	}
+	if (!state->has_targets) {
+		CODEC_SET(codec, state->target_count, 0);
+		return;
+	}
+	CODEC_COUNT(codec, uint8_t, state->target_count, BACKUP_TARGETS_MAX);
+	for (struct erase_target_state *at = state->targets; at < state->targets + state->target_count; at++) {
+		codec_u64(codec, &at->id);
+		codec_bool(codec, &at->is_clear);
 	}
 }
 CODEC_ENCODER(erase_state_encode, state_codec, struct erase_state)

@@ -4,6 +4,7 @@
 #define DOMICILE_POLICY_ERASURE_STATE_H
 
 #include "policy/erasure/request.h"
+#include "policy/map/backup.h"
 
 #define ERASE_STATE_VERB "erase.state"
 
@@ -21,6 +22,11 @@ struct erase_wait {
 	char text[ERASE_WAIT_TEXT_MAX];
 };
 
+struct erase_target_state {
+	uint64_t id;
+	bool is_clear; /* A receipt would say that none of the target's backups holds the subject. */
+};
+
 struct erase_state {
 	bool is_final;	    /* False while a replica is still being checked, so asking again may tell more. */
 	bool has_gaps;	    /* A replica could not be checked, so it may know of an erasure. */
@@ -29,6 +35,10 @@ struct erase_state {
 	uint64_t recorded_us;
 	uint8_t wait_count;
 	struct erase_wait waits[ERASE_WAITS_MAX]; /* Distinct. */
+	/* Set only if the poll has `level5`, which asks for the targets that concern the node. */
+	bool has_targets;
+	uint8_t target_count;
+	struct erase_target_state targets[BACKUP_TARGETS_MAX];
 };
 
 /* Adds a wait, unless the state has it. A full list keeps the strictest wait of each stage, so no stage is ever
@@ -40,6 +50,10 @@ static inline bool erase_wait_applies(const struct erase_state *state, const str
 	return wait->since_us <= state->erased_us;
 }
 bool erase_state_has_reached(const struct erase_state *state, enum erase_stage stage);
+/* Adds one node's finding. A target is clear only if every node that has it says so. */
+void erase_state_add_target(struct erase_state *state, struct erase_target_state target);
+/* False also if that is unknown. */
+bool erase_state_target_is_clear(const struct erase_state *state, uint64_t id);
 
 void erase_state_encode(const struct erase_state *state, struct packer *packer);
 bool erase_state_decode(struct bytes bytes, struct erase_state *state) MUST;

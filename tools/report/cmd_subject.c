@@ -29,7 +29,8 @@ static const char *const basis[] = {
 	"A feed passes changes to another system. The database keeps no record of deleted feeds, or of what that "
 	"system did.",
 	"Backups are listed for the policies that the customer is recorded in, and for those that the customer could "
-	"belong to today and that the records do not rule out.",
+	"belong to today and that the records do not rule out. After an erasure, a backup store is left out once none "
+	"of its backups has the data.",
 	NULL,
 };
 
@@ -40,7 +41,8 @@ struct subject_report {
 	struct owned_bytes name;
 	struct subject subject;
 	json_t *document;
-	bool trail_complete; /* The access logs are verified and have no gap. */
+	struct erase_state erasure; /* Zero unless the subject has no home. */
+	bool trail_complete;	    /* The access logs are verified and have no gap. */
 };
 
 static int identify(struct subject_report *command, const struct invocation *invocation)
@@ -167,6 +169,16 @@ static bool is_ruled_out(const struct subject_report *command, const struct poli
 	       since_us >= command->report.period.from_us && since_us >= kept_since_us(command, policy);
 }
 
+/* Whether a receipt would say that no backup of the row holds the data. It speaks only for today's possible homes. */
+static bool is_clear(const struct subject_report *command, const struct policy *policy, const json_t *row)
+{
+	const struct backup_target *target =
+		backup_target_by_name(&command->auditing.map->backup, field_text(row, "target"));
+
+	return target != NULL && policy != NULL && subject_may_live_in(command->subject.binding, policy->id) &&
+	       erase_state_target_is_clear(&command->erasure, target->id);
+}
+
 static json_t *backup_rows(struct subject_report *command)
 {
 	struct report_backups backups;
@@ -184,8 +196,9 @@ static json_t *backup_rows(struct subject_report *command)
 			const uint64_t oldest_us = time_of(row, "oldest");
 
 			set(row, "was_home", json_boolean(lived_in));
-			if (!lived_in &&
-				is_ruled_out(command, policy, oldest_us != 0 ? oldest_us : command->history.first_us))
+			if (is_clear(command, policy, row) ||
+				(!lived_in && is_ruled_out(command, policy,
+						      oldest_us != 0 ? oldest_us : command->history.first_us)))
 				json_array_remove(rows, at);
 		}
 		if (lived_in || json_array_size(rows) > 0 || !is_ruled_out(command, policy, command->history.first_us))
@@ -314,7 +327,8 @@ int run_report_subject(const struct invocation *invocation)
 	if (code == EXIT_OK)
 		code = identify(&command, invocation);
 	if (code == EXIT_OK)
-		code = subject_data_read(invocation, owned(&command.name), command.document, &command.report);
+		code = subject_data_read(
+			invocation, owned(&command.name), command.document, &command.report, &command.erasure);
 	if (code == EXIT_OK) {
 		add_records(&command, invocation);
 		code = report_write_page(invocation, subject_page, command.document);

@@ -5,9 +5,11 @@
 #include <string.h>
 
 #include "base/time_units.h"
+#include "client/erasure/state.h"
 #include "client/scan/listing.h"
 #include "client/subject/subject.h"
 #include "client/view/form.h"
+#include "client/view/subjects.h"
 #include "tools/cli/errors.h"
 #include "tools/cli/subject_home.h"
 
@@ -16,6 +18,7 @@ enum { VALUES_BYTES_MAX = 32 << 20 }; /* Of all values together, since the repor
 struct reader {
 	struct session session;
 	struct report *report;
+	struct erase_state *erasure;
 	dom_bytes name;
 	bool with_values;
 	uint32_t retain_s; /* Of the subject's home. */
@@ -160,6 +163,24 @@ static json_t *text_or_null(const char *text)
 	return text[0] != '\0' ? json_string(text) : json_null();
 }
 
+/* For a subject without a home. */
+static json_t *read_erasure(struct reader *reader)
+{
+	dom_call *call = client_erasure_state_with_targets(reader->session.client, reader->name);
+
+	if (call == NULL)
+		abort();
+	const bool answered = dom_call_wait(call) == DOM_OK;
+	const struct bytes state = from_api(dom_call_value(call, 0));
+	json_t *erasure =
+		answered ? subject_erasure_json(state, false) : subject_erasure_unknown(dom_call_message(call));
+
+	if (!answered || !erase_state_decode(state, reader->erasure))
+		*reader->erasure = (struct erase_state){ .has_gaps = true };
+	dom_call_free(call);
+	return erasure;
+}
+
 static void read_subject(struct reader *reader, const dom_call *lookup, json_t *document)
 {
 	const enum dom_subject_state state = dom_call_subject_state(lookup);
@@ -171,7 +192,9 @@ static void read_subject(struct reader *reader, const dom_call *lookup, json_t *
 		json_pack("{so ss so}", "policy", text_or_null(dom_call_home(lookup, 0)), "state",
 			dom_subject_state_name(state), "destination", text_or_null(dom_call_destination(lookup))));
 	if ((!has_home || state == DOM_SUBJECT_ERASING) && map_feature(reader->session.map, FEATURE_ERASURE_RECORDS))
-		set(document, "erasure", subject_erasure_lookup(reader->session.client, reader->name, has_home));
+		set(document, "erasure",
+			has_home ? subject_erasure_lookup(reader->session.client, reader->name, true)
+				 : read_erasure(reader));
 	set(document, "keys", has_home ? read_keys(reader) : json_array());
 	if (reader->code == EXIT_OK)
 		set(document, "aliases", has_home ? read_aliases(reader) : json_array());
@@ -179,11 +202,13 @@ static void read_subject(struct reader *reader, const dom_call *lookup, json_t *
 		read_holds(reader, has_home, document);
 }
 
-int subject_data_read(const struct invocation *invocation, struct bytes name, json_t *document, struct report *report)
+int subject_data_read(const struct invocation *invocation, struct bytes name, json_t *document, struct report *report,
+	struct erase_state *erasure)
 {
-	struct reader reader = {
-		.report = report, .name = { name.data, name.size }, .with_values = !flag_given(invocation, "no-values")
-	};
+	struct reader reader = { .report = report,
+		.erasure = erasure,
+		.name = { name.data, name.size },
+		.with_values = !flag_given(invocation, "no-values") };
 
 	json_object_update_new(document, json_pack("{sb sn sn sn sn sn sn}", "with_values", reader.with_values, "home",
 						 "erasure", "keys", "aliases", "holds", "deferred_erasures"));

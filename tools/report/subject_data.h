@@ -3,12 +3,14 @@
 #ifndef DOMICILE_TOOLS_REPORT_SUBJECT_DATA_H
 #define DOMICILE_TOOLS_REPORT_SUBJECT_DATA_H
 
+#include "policy/erasure/state.h"
 #include "tools/cli/session.h"
 #include "tools/report/report.h"
 
 /* Adds the members `home`, `erasure`, `keys`, `aliases`, `holds` and `deferred_erasures` of
  * docs/schema/SubjectReport.json. With --no-values, a missing certificate or right leaves a member null and adds a gap.
- * Returns an exit code. */
-int subject_data_read(const struct invocation *invocation, struct bytes name, json_t *document, struct report *report);
+ * If the subject has no home, *erasure gets what the nodes know; otherwise it stays as it is. Returns an exit code. */
+int subject_data_read(const struct invocation *invocation, struct bytes name, json_t *document, struct report *report,
+	struct erase_state *erasure);
 
 #endif

@@ -14,12 +14,13 @@ struct subject;
 enum erase_presence {
 	ERASE_NOT_SEARCHED, /* The replica is catching up, or reading. */
 	ERASE_ABSENT,
-	ERASE_PRESENT,	  /* A client can delete it. */
-	ERASE_IN_JOB,	  /* A subject's move or erasure has not removed it yet. */
-	ERASE_IN_INDEX,	  /* A directory has the index row of one of the subject's aliases. */
-	ERASE_LOCKED,	  /* A prepared transaction names it. */
-	ERASE_LEFTOVER,	  /* It does not live in this shard, and nothing is removing it. */
-	ERASE_UNREADABLE, /* The rows could not be read. */
+	ERASE_PRESENT,	   /* A client can delete it. */
+	ERASE_IN_JOB,	   /* A subject's move or erasure has not removed it yet. */
+	ERASE_IN_DEFERRAL, /* The deferred erasure of a key without a subject has not ended yet. */
+	ERASE_IN_INDEX,	   /* A directory has the index row of one of the subject's aliases. */
+	ERASE_LOCKED,	   /* A prepared transaction names it. */
+	ERASE_LEFTOVER,	   /* It does not live in this shard, and nothing is removing it. */
+	ERASE_UNREADABLE,  /* The rows could not be read. */
 	ERASE_IN_FEED, /* Only feeds have it. Their consumers are awaited briefly, and then its changes are removed. */
 	ERASE_UNREPORTED, /* A feed keeps it, and the client's receipt could not say so. */
 };

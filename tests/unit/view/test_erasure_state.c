@@ -81,12 +81,33 @@ static void test_a_full_list_reaches_no_stage_by_mistake(void **unused)
 	}
 }
 
+static void test_a_target_is_clear_only_if_every_node_says_so(void **unused)
+{
+	struct erase_state state = { 0 }, decoded;
+	uint8_t encoded[sizeof(state)];
+	struct packer packer;
+
+	(void)unused;
+	erase_state_add_target(&state, (struct erase_target_state){ 1, true });
+	erase_state_add_target(&state, (struct erase_target_state){ 2, false });
+	erase_state_add_target(&state, (struct erase_target_state){ 2, true });
+	pack_init(&packer, encoded, sizeof(encoded));
+	erase_state_encode(&state, &packer);
+	assert_true(erase_state_decode(pack_result(&packer), &decoded));
+	assert_true(erase_state_target_is_clear(&decoded, 1));
+	assert_false(erase_state_target_is_clear(&decoded, 2));
+	assert_false(erase_state_target_is_clear(&decoded, 3));
+	decoded.has_gaps = true;
+	assert_false(erase_state_target_is_clear(&decoded, 1));
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_the_state_is_the_last_stage_without_an_earlier_wait),
 		cmocka_unit_test(test_a_silent_node_may_know_of_an_erasure),
 		cmocka_unit_test(test_a_full_list_reaches_no_stage_by_mistake),
+		cmocka_unit_test(test_a_target_is_clear_only_if_every_node_says_so),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -223,7 +223,7 @@ static bool knows_holds(const struct cluster_map *map, const struct erase_poll *
 	return false;
 }
 
-static void survey_replicas(const struct node *node, struct erase_poll *poll)
+void erase_poll_survey(const struct node *node, struct erase_poll *poll)
 {
 	for (size_t i = 0; i < node_hosted_slots(node); i++) {
 		const struct hosted *hosted = node_hosted_at(node, i);
@@ -264,6 +264,7 @@ static void explain_presence(struct erase_poll *poll, const struct hosted *hoste
 			" has not caught up with a leader and looked for the name" },
 		[ERASE_PRESENT] = { "shard ", " still has the name; stop whatever writes it, and repeat the erasure" },
 		[ERASE_IN_JOB] = { "shard ", " is still moving or erasing the subject" },
+		[ERASE_IN_DEFERRAL] = { "shard ", " has not finished a deferred erasure of the name" },
 		[ERASE_IN_INDEX] = { "directory shard ",
 			" still has an alias of the subject; if it stays, run `domctl cluster check --repair`" },
 		[ERASE_LOCKED] = { "a transaction in shard ", " has locked the name" },
@@ -470,7 +471,7 @@ static void work(struct node *node, struct erase_poll *poll, struct erase_start 
 	await_release(node, poll);
 	if (poll->reason[0] != '\0')
 		return;
-	survey_replicas(node, poll);
+	erase_poll_survey(node, poll);
 	erase_exclude_record(node, poll, given.ns == 0);
 	/* A node without a replica queues no exclusion, so it starts again if it gets one. So does one that gets the
 	 * record, since a restore may have taken its ticket in between (E13). */

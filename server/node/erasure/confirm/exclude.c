@@ -624,6 +624,23 @@ static uint64_t name_left_us(const struct node *node, const struct erase_poll *p
 	return left_us;
 }
 
+bool erase_exclude_inspect(struct node *node, struct erase_poll *poll, uint64_t target, bool *is_clear)
+{
+	struct erase_backups entry;
+	struct unpacker unpacker;
+	struct packer packer;
+
+	*is_clear = false;
+	pack_init(&packer, poll->backups, sizeof(poll->backups));
+	if (!exclusion_request_report(node, &poll->request, target, poll->answer.start.ns, name_left_us(node, poll),
+		    &(struct exclusion_doubts){ 0 }, &packer))
+		return false;
+	unpack_init(&unpacker, pack_result(&packer));
+	*is_clear =
+		erase_backups_next(&unpacker, &entry) && entry.listed && entry.count == 0 && entry.problem.size == 0;
+	return true;
+}
+
 /* A target that fails does not hold up the confirmation, which then says so. */
 void erase_exclude_report(struct node *node, struct erase_poll *poll)
 {

@@ -40,6 +40,7 @@ struct erase_poll {
 /* Keeps the first reason. `id` may be 0 to leave it out. */
 void erase_poll_wait(struct erase_poll *poll, const char *before, uint64_t id, const char *after);
 bool erase_poll_covers(const struct node *node, const struct erase_poll *poll, const struct hosted *hosted);
+void erase_poll_survey(const struct node *node, struct erase_poll *poll); /* Sets `version`, `has_home`, `recovered`. */
 
 /* exclude.c. Functions that return false have met a full queue. */
 /* From level 4 on: has the shards where the name could be written commit the erasure's record, and sets `unrecorded`.
@@ -60,6 +61,9 @@ bool erase_exclude_vouch(
 	struct node *node, struct erase_poll *poll, struct hosted *hosted, struct erase_finding *finding) MUST;
 /* Waits for the targets, and says in the confirmation what they have. */
 void erase_exclude_report(struct node *node, struct erase_poll *poll);
+/* Sets *is_clear if a confirmation would say that no backup in the target holds the name. It stores nothing. False if
+ * the target's listing is not there yet. */
+bool erase_exclude_inspect(struct node *node, struct erase_poll *poll, uint64_t target, bool *is_clear) MUST;
 
 /* feeds.c */
 void erase_feeds_note(const struct node *node, struct erase_poll *poll, const struct hosted *hosted,

@@ -117,6 +117,25 @@ static void check_targets(
 	}
 }
 
+/* As in a receipt, a node without a replica does not speak for any target. */
+static void check_backups(struct inquiry *inquiry)
+{
+	const struct backup_state *state = &inquiry->map->backup;
+	struct erase_poll *poll = &inquiry->poll;
+
+	if (!poll->query.level5 || poll->answer.start.ns == 0)
+		return;
+	erase_poll_survey(inquiry->node, poll);
+	for (const struct backup_target *at = state->targets; at < state->targets + state->target_count; at++) {
+		struct erase_target_state target = { .id = at->id };
+
+		if (!exclusion_request_concerns(inquiry->node, &poll->request, inquiry->binding, at->id))
+			continue;
+		inquiry->state.is_final &= erase_exclude_inspect(inquiry->node, poll, at->id, &target.is_clear);
+		erase_state_add_target(&inquiry->state, target);
+	}
+}
+
 static void check_feeds(struct inquiry *inquiry)
 {
 	for (uint32_t i = 0; i < inquiry->map->feed_count; i++) {
@@ -163,6 +182,8 @@ static void check_replica(struct inquiry *inquiry, struct hosted *hosted, const 
 	if (finding->presence == ERASE_IN_FEED)
 		add_wait(inquiry, ERASE_STAGE_DISKS, 0, "a feed in shard %" PRIu64 " still has changes of the subject",
 			hosted->group);
+	if (finding->ended_ns > poll->answer.start.ns)
+		poll->answer.start.ns = finding->ended_ns;
 	check_files(inquiry, hosted);
 	check_targets(inquiry, hosted, &record, finding->ended_ns);
 	erase_feeds_note(inquiry->node, poll, hosted, finding);
@@ -216,6 +237,7 @@ static void check_node(struct inquiry *inquiry, struct bytes body)
 	if (unplaced != NULL)
 		add_wait(inquiry, ERASE_STAGE_TARGETS, 0, "policy %s" POLICY_UNPLACED_TEXT, unplaced->name);
 	check_former_replicas(inquiry);
+	check_backups(inquiry);
 	erase_feeds_note_unplaced(node, &inquiry->poll);
 	check_feeds(inquiry);
 }
