@@ -131,7 +131,7 @@ static enum erase_presence presence_of(
 	if (erase_lookup_is_index_row(lookup, buffer_bytes(lookup->found)))
 		return ERASE_IN_INDEX;
 	if (lookup->subject_by == SUBJECT_NONE)
-		return ERASE_PRESENT;
+		return large_row_of(buffer_bytes(lookup->found)) == LARGE_ROW_HOLD ? ERASE_IN_DEFERRAL : ERASE_PRESENT;
 	return lookup->has_job ? ERASE_IN_JOB : lookup->open ? ERASE_PRESENT : ERASE_LEFTOVER;
 }
 
