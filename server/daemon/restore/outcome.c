@@ -215,9 +215,10 @@ static bool compare(struct restore_writer *writer, const struct restore_batch *b
 		row.expected = found ? read->version : 0;
 		if (found && batch->route.entries)
 			continue;
-		if (found && !batch->hides_values && is_unchanged(read, &row))
+		/* A subject's present holds always stay, and no flag replaces them. */
+		if (found && (key_is_hold_row(row.key) || (!batch->hides_values && is_unchanged(read, &row))))
 			writer->progress->counts[RESTORE_UNCHANGED]++;
-		else if (found && (!writer->request->overwrite || key_is_hold_row(row.key)))
+		else if (found && !writer->request->overwrite)
 			writer->progress->counts[RESTORE_DIFFERING]++;
 		else if (writer->request->mode != RESTORE_WRITE)
 			restore_count_written(writer, batch->route.entries, &row);
