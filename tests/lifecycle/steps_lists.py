@@ -23,7 +23,10 @@ def note_erasure(world: World, subject: str, directory: str, item: dict[str, str
         world.model.half_erased.update(world.model.values_of(keys))
         return erase_subject(world, subject)
     receipt = json.loads((world.home / directory / item["receipt"]).read_text())
-    if not receipt["complete"] or receipt.get("found", True) != (item["result"] == "erased"):
+    earlier = (world.home / directory).glob(item["receipt"].replace(".json", ".earlier-*.json"))
+    found = any(one.get("found", True) for one in (receipt, *(json.loads(path.read_text()) for path in earlier))
+                if one["cluster_id"] == receipt["cluster_id"])
+    if not receipt["complete"] or found != (item["result"] == "erased"):
         world.report(Invariant.WHOLE, "the summary of a list contradicts a receipt", f"{item}: {receipt}")
     output = json.dumps({"items": [receipt]}).encode()
     check_targets_in_receipt(world, keys, Result(("subject", "erase"), 0, output, ""))

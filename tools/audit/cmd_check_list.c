@@ -10,19 +10,47 @@
 #include "tools/cli/errors.h"
 #include "tools/erasure/list_run.h"
 
-static void check_file(struct list_run *run, uint32_t at, const struct trusted *trusted, json_t *file)
+struct checker {
+	const struct list_run *run;
+	const struct trusted *trusted;
+};
+
+/* Returns an exit code, and prints nothing. *why is valid until the next call. */
+static int verify(const struct checker *checker, uint32_t at, json_t *file, const char **why)
 {
 	static struct kept_error error;
 
 	errors_divert(errors_keep, &error);
-	const int code = receipt_check_subject(run->invocation, trusted, file, run->list.names[at].text);
+	const int code = receipt_check_subject(
+		checker->run->invocation, checker->trusted, file, checker->run->list.names[at].text);
 
 	errors_divert(NULL, NULL);
+	*why = error.why;
+	return code;
+}
+
+static json_t *load_earlier(const void *checker, uint32_t at, const char *path)
+{
+	json_t *file = json_load_file(path, JSON_REJECT_DUPLICATES, NULL);
+	const char *why;
+
+	if (file != NULL && verify(checker, at, file, &why) == EXIT_OK)
+		return file;
+	json_decref(file);
+	return NULL;
+}
+
+static void check_file(struct list_run *run, uint32_t at, const struct trusted *trusted, json_t *file)
+{
+	const struct checker checker = { run, trusted };
+	const char *why;
+	const int code = verify(&checker, at, file, &why);
+
 	if (code != EXIT_OK) {
-		list_run_set(run, at, code == EXIT_PARTIAL ? LIST_INCOMPLETE : LIST_INVALID, error.why);
+		list_run_set(run, at, code == EXIT_PARTIAL ? LIST_INCOMPLETE : LIST_INVALID, why);
 		return;
 	}
-	(void)list_run_set_complete(run, at, file);
+	(void)list_run_set_complete(run, at, file, load_earlier, &checker);
 	if (run->cluster == NULL)
 		run->cluster = json_incref(json_object_get(file, "cluster"));
 }

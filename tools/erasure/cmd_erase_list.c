@@ -1,6 +1,7 @@
 /* domctl subject erase-list. It deletes every subject of the list before it asks for the first receipt, so that one
  * pass of a replica removes them all. Calls go out in waves, whose members share the nodes' ReadIndex rounds, searches
- * and stores in the targets. The receipts in DIR are the only state, so a repeated command resumes. */
+ * and stores in the targets. The receipts in DIR are the only state, so a repeated command resumes. With
+ * nothing to resume, it renews the receipts that list backups. */
 #include <errno.h>
 #include <stdlib.h>
 #include <time.h>
@@ -10,15 +11,19 @@
 #include "base/durable.h"
 #include "base/time_units.h"
 #include "client/erasure/receipt_verify.h"
+#include "client/erasure/state.h"
+#include "client/scan/listing.h"
 #include "client/subject/subject.h"
 #include "client/view/json.h"
 #include "client/view/receipt_file.h"
+#include "policy/erasure/state.h"
 #include "policy/map/subject.h"
 #include "tools/cli/errors.h"
 #include "tools/cli/form.h"
 #include "tools/cli/session.h"
 #include "tools/cli/whole_file.h"
 #include "tools/erasure/list_run.h"
+#include "tools/erasure/preview.h"
 #include "tools/erasure/report.h"
 #include "wire/message.h"
 
@@ -30,8 +35,16 @@ enum {
 
 static const char failure[] = "nothing was erased";
 
+/* What the steps have learned of a subject. */
+struct subject_notes {
+	bool is_new;	   /* DIR had no receipt for it when the command began. */
+	bool is_renewable; /* Its receipt was kept, and lists backups that may have been deleted since. */
+	uint32_t retain_s; /* In a dry run: of its home. */
+};
+
 struct list_eraser {
 	struct list_run run;
+	struct subject_notes *notes; /* By position in the list. */
 	struct session session;
 	dom_options waiting; /* For calls that wait for a job or a pass. */
 	uint32_t wave_size;
@@ -39,7 +52,7 @@ struct list_eraser {
 
 /* A step is done for each subject that is still pending. */
 struct step {
-	bool needs_receipt; /* Only for those that have a complete receipt in DIR. */
+	bool (*applies)(const struct list_eraser *eraser, uint32_t at); /* NULL: to all of them. */
 	dom_call *(*start)(struct list_eraser *eraser, dom_bytes name);
 	int (*end)(struct list_eraser *eraser, uint32_t at, const dom_call *call); /* A failure ends the command. */
 };
@@ -60,15 +73,13 @@ static int note_failure(struct list_eraser *eraser, uint32_t at, enum list_resul
 
 /* --- resuming --- */
 
-/* NULL unless DIR has this cluster's complete receipt for the subject. `audit check-list` verifies its signatures. */
-static json_t *load_receipt(const struct list_eraser *eraser, uint32_t at)
+/* NULL unless the file is this cluster's complete receipt for the subject. `audit check-list` verifies its signatures.
+ * The receipt covers what was deleted before the Unix time *started_us. */
+static json_t *load_receipt(const struct list_eraser *eraser, uint32_t at, const char *path, uint64_t *started_us)
 {
 	static struct receipt receipt;
 	struct owned_bytes evidence = { 0 };
-	char path[PATH_MAX];
 	const char *why;
-
-	list_receipt_path(&eraser->run, at, 0, path);
 	json_t *file = json_load_file(path, JSON_REJECT_DUPLICATES, NULL);
 
 	if (!form_decode(FORM_BASE64, field_text(file, "evidence"), &evidence, &why))
@@ -81,8 +92,29 @@ static json_t *load_receipt(const struct list_eraser *eraser, uint32_t at)
 		json_decref(file);
 		file = NULL;
 	}
+	*started_us = UINT64_MAX;
+	for (uint32_t i = 0; file != NULL && i < receipt.request.node_count; i++)
+		if (receipt.outcomes[i].confirmation.started_us < *started_us)
+			*started_us = receipt.outcomes[i].confirmation.started_us;
 	free(evidence.data);
 	return file;
+}
+
+static json_t *load_earlier(const void *eraser, uint32_t at, const char *path)
+{
+	uint64_t started_us;
+
+	return load_receipt(eraser, at, path, &started_us);
+}
+
+static bool set_complete(struct list_eraser *eraser, uint32_t at, const json_t *receipt)
+{
+	return list_run_set_complete(&eraser->run, at, receipt, load_earlier, eraser);
+}
+
+static bool has_receipt(const struct list_eraser *eraser, uint32_t at)
+{
+	return eraser->run.entries[at].has_receipt;
 }
 
 /* The file may be the only proof of an earlier erasure, but must not pass for that of this one. */
@@ -107,35 +139,109 @@ static dom_call *start_look_up(struct list_eraser *eraser, dom_bytes name)
 }
 
 /* A subject that has a home again is erased again. */
-static int resume(struct list_eraser *eraser, uint32_t at, const dom_call *call)
+static int check_home(struct list_eraser *eraser, uint32_t at, const dom_call *call)
 {
 	if (dom_call_status(call) == DOM_OK)
 		return set_receipt_aside(eraser, at);
-	if (dom_call_status(call) != DOM_NOT_FOUND)
-		return note_failure(eraser, at, LIST_INCOMPLETE, call);
-	json_t *receipt = load_receipt(eraser, at);
+	return dom_call_status(call) == DOM_NOT_FOUND ? EXIT_OK : note_failure(eraser, at, LIST_INCOMPLETE, call);
+}
+
+static dom_call *start_state(struct list_eraser *eraser, dom_bytes name)
+{
+	return client_erasure_state(eraser->session.client, name);
+}
+
+static bool lists_backups(const json_t *receipt)
+{
+	const json_t *targets = json_object_get(receipt, "backups");
+
+	for (size_t i = 0; i < json_array_size(targets); i++) {
+		const json_t *target = json_array_get(targets, i), *count = json_object_get(target, "count");
+
+		if (!json_is_integer(count) || json_integer_value(count) > 0)
+			return true;
+	}
+	return false;
+}
+
+/* A receipt is kept only if all nodes show that the subject's latest erasure preceded it. If they cannot tell, it stays
+ * in place until a new one is complete. */
+static int resume(struct list_eraser *eraser, uint32_t at, const dom_call *call)
+{
+	const dom_bytes answer = dom_call_value(call, 0);
+	struct erase_state state;
+	char path[PATH_MAX];
+	uint64_t started_us;
 	int code = EXIT_OK;
 
-	if (receipt == NULL)
+	if (dom_call_status(call) != DOM_OK || !erase_state_decode(bytes_of(answer.data, answer.size), &state))
+		state = (struct erase_state){ .has_gaps = true };
+	list_receipt_path(&eraser->run, at, 0, path);
+	json_t *receipt = load_receipt(eraser, at, path, &started_us);
+
+	if (receipt == NULL || state.erased_us >= started_us) {
 		code = set_receipt_aside(eraser, at);
-	else if (!list_run_set_complete(&eraser->run, at, receipt))
-		list_run_set(&eraser->run, at, LIST_PENDING, NULL);
+	} else if (!state.has_gaps && state.erased_us != 0) {
+		if (set_complete(eraser, at, receipt))
+			eraser->notes[at].is_renewable = lists_backups(receipt);
+		else
+			list_run_set(&eraser->run, at, LIST_PENDING, NULL);
+	}
 	json_decref(receipt);
 	return code;
 }
 
-/* --- erasing --- */
+/* --- a dry run --- */
 
-static int preview(struct list_eraser *eraser, uint32_t at, const dom_call *call)
+static int preview_home(struct list_eraser *eraser, uint32_t at, const dom_call *call)
 {
 	if (dom_call_status(call) == DOM_OK)
-		list_run_set(&eraser->run, at, LIST_WOULD_ERASE, NULL);
+		eraser->notes[at].retain_s = preview_retain_s(&eraser->session, call);
 	else if (dom_call_status(call) == DOM_NOT_FOUND)
 		list_run_set(&eraser->run, at, LIST_NO_HOME, "it is already erased, or its name is misspelled");
 	else
 		return note_failure(eraser, at, LIST_FAILED, call);
 	return EXIT_OK;
 }
+
+static void set_previewed(struct list_eraser *eraser, uint32_t at, const struct preview *preview)
+{
+	eraser->run.entries[at].status = preview->status;
+	list_run_set(&eraser->run, at, preview->status == DOM_HELD ? LIST_DEFERRED : LIST_WOULD_ERASE,
+		preview->status != DOM_OK ? preview->why : NULL);
+}
+
+static dom_call *start_holds(struct list_eraser *eraser, dom_bytes name)
+{
+	return dom_subject_holds(eraser->session.client, name, NULL);
+}
+
+/* A subject stays pending only if its keys may be retained. */
+static int previewed_holds(struct list_eraser *eraser, uint32_t at, const dom_call *call)
+{
+	const struct preview preview = preview_holds(call);
+
+	if (preview.status != DOM_OK || eraser->notes[at].retain_s == 0)
+		set_previewed(eraser, at, &preview);
+	return EXIT_OK;
+}
+
+static dom_call *start_names(struct list_eraser *eraser, dom_bytes name)
+{
+	return listing_export_names(eraser->session.client, name, (dom_bytes){ 0 });
+}
+
+static int previewed_names(struct list_eraser *eraser, uint32_t at, const dom_call *call)
+{
+	const char *name = eraser->run.list.names[at].text;
+	const struct preview preview = preview_subject_keys(
+		eraser->session.client, (dom_bytes){ name, strlen(name) }, call, eraser->notes[at].retain_s);
+
+	set_previewed(eraser, at, &preview);
+	return EXIT_OK;
+}
+
+/* --- erasing --- */
 
 static dom_call *start_erase(struct list_eraser *eraser, dom_bytes name)
 {
@@ -177,6 +283,12 @@ static int store_receipt(struct list_eraser *eraser, uint32_t at, const dom_call
 		json_decref(receipt);
 		return note_failure(eraser, at, LIST_INCOMPLETE, call);
 	}
+	const int code = has_receipt(eraser, at) ? set_receipt_aside(eraser, at) : EXIT_OK;
+
+	if (code != EXIT_OK) {
+		json_decref(receipt);
+		return code;
+	}
 	list_receipt_path(&eraser->run, at, 0, path);
 	FILE *file = whole_file_open(path);
 	int error = errno;
@@ -186,7 +298,7 @@ static int store_receipt(struct list_eraser *eraser, uint32_t at, const dom_call
 		error = whole_file_commit(file);
 	}
 	if (error == 0)
-		(void)list_run_set_complete(&eraser->run, at, receipt);
+		(void)set_complete(eraser, at, receipt);
 	json_decref(receipt);
 	return error == 0 ? EXIT_OK : cannot_write(eraser, path, error);
 }
@@ -202,7 +314,7 @@ static int run_step(struct list_eraser *eraser, const struct step *step, const u
 		const struct list_entry *entry = &eraser->run.entries[wave[i]];
 		const char *name = eraser->run.list.names[wave[i]].text;
 
-		if (entry->result != LIST_PENDING || (step->needs_receipt && !entry->has_receipt))
+		if (entry->result != LIST_PENDING || (step->applies != NULL && !step->applies(eraser, wave[i])))
 			continue;
 		calls[i] = step->start(eraser, (dom_bytes){ name, strlen(name) });
 		if (calls[i] == NULL)
@@ -287,21 +399,50 @@ static int open_directory(struct list_eraser *eraser)
 	for (uint32_t i = 0; i < eraser->run.list.count; i++) {
 		list_receipt_path(&eraser->run, i, 0, path);
 		eraser->run.entries[i].has_receipt = access(path, F_OK) == 0;
+		eraser->notes[i].is_new = !has_receipt(eraser, i);
 	}
 	return error == 0 ? EXIT_OK : cannot_write(eraser, directory, error);
 }
 
+/* Makes the renewable receipts pending again, unless the command is resuming. A deferred erasure may stay so for years,
+ * and does not count as unfinished. Returns how many it leaves as they are. */
+static uint32_t plan_renewals(struct list_eraser *eraser)
+{
+	struct list_run *run = &eraser->run;
+	bool resumes = false;
+	uint32_t kept = 0;
+
+	for (uint32_t i = 0; i < run->list.count; i++)
+		resumes |= eraser->notes[i].is_new && run->entries[i].result != LIST_DEFERRED;
+	for (uint32_t i = 0; i < run->list.count; i++) {
+		if (eraser->notes[i].is_renewable && resumes)
+			kept++;
+		else if (eraser->notes[i].is_renewable)
+			list_run_set(run, i, LIST_PENDING, NULL);
+	}
+	return kept;
+}
+
 static int erase_all(struct list_eraser *eraser)
 {
-	static const struct step deleting[] = { { true, start_look_up, resume }, { false, start_erase, queued },
-		{ false, start_wait, deleted }, { 0 } };
-	static const struct step proving[] = { { false, start_receipt, store_receipt }, { 0 } };
+	static const struct step deleting[] = { { has_receipt, start_look_up, check_home },
+		{ has_receipt, start_state, resume }, { NULL, start_erase, queued }, { NULL, start_wait, deleted },
+		{ 0 } };
+	static const struct step proving[] = { { NULL, start_receipt, store_receipt }, { 0 } };
 	int code = open_directory(eraser);
 
 	if (code == EXIT_OK)
 		code = run_waves(eraser, "deletions", deleting);
+	const uint32_t kept = code == EXIT_OK ? plan_renewals(eraser) : 0;
+
 	if (code == EXIT_OK)
 		code = run_waves(eraser, "receipts", proving);
+	progress_clear(&eraser->run.progress);
+	if (code == EXIT_OK && kept > 0 && !eraser->run.invocation->quiet)
+		fprintf(stderr,
+			"note: kept %u earlier receipt%s, whose backups may be gone; once no other receipt is missing, "
+			"repeat the command to renew %s\n",
+			kept, kept == 1 ? "" : "s", kept == 1 ? "it" : "them");
 	return code == EXIT_OK ? list_run_write_summary(&eraser->run) : code;
 }
 
@@ -326,10 +467,13 @@ static int connect_to_cluster(struct list_eraser *eraser)
 
 int run_subject_erase_list(const struct invocation *invocation)
 {
-	static const struct step previewing[] = { { false, start_look_up, preview }, { 0 } };
+	static const struct step previewing[] = { { NULL, start_look_up, preview_home },
+		{ NULL, start_holds, previewed_holds }, { NULL, start_names, previewed_names }, { 0 } };
 	struct list_eraser eraser = { .waiting = DOM_OPTIONS };
 	int code = list_run_begin(&eraser.run, invocation, failure);
 
+	if (code == EXIT_OK && (eraser.notes = calloc(eraser.run.list.count, sizeof(*eraser.notes))) == NULL)
+		abort();
 	if (code == EXIT_OK)
 		code = connect_to_cluster(&eraser);
 	if (code == EXIT_OK)
@@ -339,6 +483,7 @@ int run_subject_erase_list(const struct invocation *invocation)
 	if (code == EXIT_OK)
 		code = list_run_report(&eraser.run);
 	session_close(&eraser.session);
+	free(eraser.notes);
 	list_run_end(&eraser.run);
 	return code;
 }

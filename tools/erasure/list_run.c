@@ -5,6 +5,7 @@
 #include <ctype.h>
 #include <errno.h>
 #include <stdlib.h>
+#include <unistd.h>
 
 #include "base/sha256.h"
 #include "base/text.h"
@@ -127,7 +128,27 @@ void list_run_set(struct list_run *run, uint32_t at, enum list_result result, co
 	entry->result = (uint8_t)result;
 }
 
-bool list_run_set_complete(struct list_run *run, uint32_t at, const json_t *receipt)
+static bool was_found_earlier(
+	const struct list_run *run, uint32_t at, const json_t *receipt, list_load_fn *load, const void *arg)
+{
+	char path[PATH_MAX];
+	bool found = false;
+
+	for (unsigned number = 1; !found; number++) {
+		list_receipt_path(run, at, number, path);
+		if (access(path, F_OK) != 0)
+			break;
+		json_t *earlier = load(arg, at, path);
+
+		found = earlier != NULL && !json_is_false(json_object_get(earlier, "found")) &&
+			json_equal(json_object_get(earlier, "cluster_id"), json_object_get(receipt, "cluster_id"));
+		json_decref(earlier);
+	}
+	return found;
+}
+
+bool list_run_set_complete(
+	struct list_run *run, uint32_t at, const json_t *receipt, list_load_fn *load, const void *arg)
 {
 	const json_t *feeds = json_object_get(receipt, "feeds");
 	const char *waiting = NULL;
@@ -139,10 +160,12 @@ bool list_run_set_complete(struct list_run *run, uint32_t at, const json_t *rece
 	if (waiting != NULL)
 		snprintf(detail, sizeof(detail), "the consumer of feed %s has not acknowledged the erasure", waiting);
 	run->entries[at].has_receipt = true;
-	if (json_is_false(json_object_get(receipt, "found")))
-		list_run_set(run, at, LIST_NOT_FOUND, "the cluster had nothing under this name; check its spelling");
-	else
+	if (!json_is_false(json_object_get(receipt, "found")))
 		list_run_set(run, at, LIST_ERASED, waiting != NULL ? detail : NULL);
+	else if (was_found_earlier(run, at, receipt, load, arg))
+		list_run_set(run, at, LIST_ERASED, waiting != NULL ? detail : "only an earlier receipt has found it");
+	else
+		list_run_set(run, at, LIST_NOT_FOUND, "the cluster had nothing under this name; check its spelling");
 	return waiting == NULL;
 }
 

@@ -12,13 +12,13 @@
 
 enum list_result {
 	LIST_PENDING,
-	LIST_ERASED,	  /* The receipt is complete, and does not deny that the subject was found. */
+	LIST_ERASED,	  /* The receipt is complete, and it or an earlier one has found the subject. */
 	LIST_NOT_FOUND,	  /* The receipt is complete, but nothing was found. */
 	LIST_DEFERRED,	  /* A legal hold or retention keeps the subject. */
 	LIST_INCOMPLETE,  /* There is no complete receipt. */
 	LIST_FAILED,	  /* The erasure was refused, or its outcome is unknown. */
 	LIST_INVALID,	  /* The receipt does not verify. */
-	LIST_WOULD_ERASE, /* In a dry run, the subject has a home. */
+	LIST_WOULD_ERASE, /* In a dry run, the subject has a home, and nothing is known to keep it. */
 	LIST_NO_HOME,	  /* In a dry run, it has none. */
 	LIST_RESULTS,
 };
@@ -43,12 +43,16 @@ int list_run_begin(struct list_run *run, const struct invocation *invocation, co
 int list_run_check_names(struct list_run *run, const char *failure); /* Fails if the list has problems. */
 void list_run_end(struct list_run *run);
 
-/* `earlier` is 0, or numbers a receipt from before the subject was created again. */
+/* `earlier` is 0, or numbers a receipt that a later one has replaced, from 1 on. */
 void list_receipt_path(const struct list_run *run, uint32_t at, unsigned earlier, char path[PATH_MAX]);
 void list_summary_path(const struct list_run *run, char path[PATH_MAX]);
 void list_run_set(struct list_run *run, uint32_t at, enum list_result result, const char *detail);
-/* Sets the result that a complete receipt shows. Returns false if a feed's consumer has yet to acknowledge it. */
-bool list_run_set_complete(struct list_run *run, uint32_t at, const json_t *receipt);
+/* A new reference to the file's content if it is a complete receipt for the name at this position, or NULL. */
+typedef json_t *list_load_fn(const void *arg, uint32_t at, const char *path);
+/* Sets the result that a complete receipt shows. The cluster forgets an erasure in the end, so if the receipt has found
+ * nothing, the earlier ones are loaded. Returns false if a feed's consumer has yet to acknowledge it. */
+bool list_run_set_complete(
+	struct list_run *run, uint32_t at, const json_t *receipt, list_load_fn *load, const void *arg);
 
 int list_run_write_summary(const struct list_run *run);
 int list_run_report(struct list_run *run); /* Prints the summary, and fails unless every name was erased. */
