@@ -331,7 +331,8 @@ static void end_deleting(struct dom_call *call, struct erase *erase)
 	}
 	snprintf(message, sizeof(message),
 		"the erasure is deferred: a policy retains %" PRIu64 " key%s, and the cluster erases each when its "
-		"retention has ended; %" PRIu64 " other key%s deleted; a restore can bring those back until you repeat "
+		"retention has ended, but no key that is written later; %" PRIu64
+		" other key%s deleted; a restore can bring those back until you repeat "
 		"the erasure and it succeeds",
 		erase->retained, erase->retained == 1 ? "" : "s", erase->deleted,
 		erase->deleted == 1 ? " was" : "s were");
