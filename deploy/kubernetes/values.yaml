@@ -63,7 +63,7 @@ monitoring:
   labels: {}
 
 # Run the pod `ops`, which has domctl. With `nodes`, copy the administrator's files into it; they stay in memory.
-# Otherwise it has the administrator certificate in the Secret `ops`.
+# Otherwise it has the administrator certificate in the Secret `ops`. Delete the pod before you change the image or the chart.
 ops: false
 # The volume claim of a removed node. `ops` mounts it at /mnt, so that you can copy its ledger.
 opsClaim: ""

@@ -2,6 +2,14 @@
 {{- /* Not the Service `clients`, which lists no pod while none is ready. */}}
 {{- $names := include "domicile.names" . | trim | splitList " " }}
 {{- $seeds := slice $names 0 (min 8 (len $names)) }}
+# The list is not in the pod's spec, which Helm could not change when a node is added.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: domicile-ops
+data:
+  DOMCTL_ENDPOINT: "{{ join ":7470," $seeds }}:7470"
+---
 # Runs domctl next to the nodes for up to 12 hours: kubectl exec ops -- domctl status
 apiVersion: v1
 kind: Pod
@@ -18,8 +26,8 @@ spec:
       {{- include "domicile.container" . | nindent 6 }}
       command: [sleep, 12h]
       workingDir: /etc/domicile/ops
+      envFrom: [{ configMapRef: { name: domicile-ops } }]
       env:
-        - { name: DOMCTL_ENDPOINT, value: "{{ join ":7470," $seeds }}:7470" }
         - { name: DOMCTL_CERTS, value: /etc/domicile/ops{{ if .Values.nodes }}/{{ .Values.cluster }}/certs{{ end }} }
       resources:
         requests: { cpu: 10m, memory: 32Mi }
