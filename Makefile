@@ -230,5 +230,6 @@ unit: $(UNIT_BINS)
 -include mk/drivers.mk
 -include mk/driver_tests.mk
 -include mk/compat.mk
+-include mk/kubernetes.mk
 -include mk/scale.mk
 -include $(call below,$(OUT)/obj,*.d)

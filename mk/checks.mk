@@ -39,7 +39,7 @@ help:
 	  'make check-instructions  bound the instructions per put and get in the simulator; needs valgrind' \
 	  'make idle            measure the cost of 10,000 idle Raft groups' \
 	  'make check-format check-layers check-purity check-asserts check-checks check-docs check-man check-service check-header check-workflows' \
-	  'make check-kubernetes   the Helm chart against a real API server from conda-forge (micromamba)' \
+	  'make check-kubernetes   the Helm chart on real kubelets from conda-forge (micromamba); FILTER=page|upgrade|values; root' \
 	  'make cluster         tests with real processes and injected faults; FILTER=kill selects by name' \
 	  'make upgrade-from    test a rolling upgrade from an older commit; REVISION=HEAD~1' \
 	  'make fuzz            a short fixed run of each fuzzer; FUZZER=name selects one, and INPUT=file replays an input' \
@@ -252,7 +252,7 @@ deb:
 VARIANTS := release debug asan ubsan tsan nofsync
 clean:
 	$(Q)rm -rf $(foreach b,$(BUILD) $(BUILD)/clang,$(addprefix $(b)/,$(VARIANTS)))
-	$(Q)rm -rf $(BUILD)/deb $(BUILD)/revision $(BUILD)/released-* $(BUILD)/rocksdb-* $(BUILD)/lint $(BUILD)/lifecycle $(BUILD)/soak
+	$(Q)rm -rf $(BUILD)/deb $(BUILD)/revision $(BUILD)/released-* $(BUILD)/rocksdb-* $(BUILD)/lint $(BUILD)/lifecycle $(BUILD)/soak $(BUILD)/kubernetes
 	$(Q)rmdir $(BUILD)/clang $(BUILD) 2>/dev/null || true
 
 # --- by night: what takes hours ---------------------------------------------------------------------
@@ -266,10 +266,6 @@ fresh: all
 fresh: DEBIAN ?= trixie
 fresh: FRESH_DEPS = iproute2=cmd:ip
 endif
-
-.PHONY: check-kubernetes
-check-kubernetes: $(OUT)/bin/domctl
-	$(Q)OUT=$(abspath $(OUT)) BUILD=$(abspath $(BUILD)) tests/kubernetes/api-server
 
 ROCKSDB_VERSIONS ?= 8 9 10
 .PHONY: rocksdb-versions

@@ -30,7 +30,7 @@ jobs:
         part: ${{ fromJSON(needs.list.outputs.parts) }}
     container:
       image: debian:12
-      options: --privileged --init # Some tests make network namespaces and mount file systems.
+      options: --privileged --init --cgroupns=host # Some tests make namespaces and cgroups, and mount file systems.
     steps:
       - run: apt-get update && apt-get install -y --no-install-recommends bzip2 ca-certificates git gnuplot-nox make
       - uses: actions/checkout@v4
@@ -50,6 +50,7 @@ jobs:
           path: |
             build/lifecycle
             build/soak
+            build/kubernetes/logs
             build/search
             !build/search/corpora
           if-no-files-found: ignore

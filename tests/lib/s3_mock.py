@@ -326,7 +326,8 @@ class Bucket:
 class S3Mock(Bucket):
     """Serves a Bucket from its creation until close()."""
 
-    def __init__(self, versioning: bool = False, retention_s: float = 0, seed: int = 0) -> None:
+    def __init__(self, versioning: bool = False, retention_s: float = 0, seed: int = 0,
+                 host: str = "127.0.0.1") -> None:
         super().__init__(versioning, retention_s)
         # Secret key and session token by access key.
         self.credentials: dict[str, tuple[str, str | None]] = {ACCESS_KEY: (SECRET_KEY, None)}
@@ -342,8 +343,8 @@ class S3Mock(Bucket):
         self.most_at_once = 0  # The largest number of concurrent requests so far.
         self._at_once = 0
         self._random = random.Random(seed)
-        self._server = Server(self)
-        self.endpoint = f"http://127.0.0.1:{self._server.server_port}"
+        self._server = Server(self, host)
+        self.endpoint = f"http://{host}:{self._server.server_port}"
         threading.Thread(target=self._server.serve_forever, args=(0.05,), daemon=True).start()
 
     def __enter__(self) -> "S3Mock":
@@ -459,8 +460,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
 class Server(http.server.ThreadingHTTPServer):
     request_queue_size = 256
 
-    def __init__(self, mock: S3Mock) -> None:
-        super().__init__(("127.0.0.1", 0), Handler)
+    def __init__(self, mock: S3Mock, host: str) -> None:
+        super().__init__((host, 0), Handler)
         self.mock = mock
 
     def handle_error(self, request: object, client_address: object) -> None:
