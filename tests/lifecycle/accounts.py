@@ -23,6 +23,8 @@ class Account:
     doubts: int = 0
     # Whether the voucher exists: one answer, or both.
     voucher: set[bool] = field(default_factory=lambda: {True})
+    # Counts the starts and ends of the restores that may bring the voucher back, so it is odd during one.
+    restore_edges: int = 0
     # Whether an erasure covers it, after which the model no longer follows it.
     is_closed: bool = False
     visits: int = 0
@@ -111,18 +113,19 @@ class Account:
 
     def check_voucher(self, teller: Teller) -> None:
         exists = teller.read(self.voucher_key) is not None
-        if exists not in self.voucher:
+        if not (exists and self.restore_edges % 2) and exists not in self.voucher:
             raise (self.wrong(teller, "an acknowledged delete is undone", "the voucher is back") if exists
                    else self.absent(teller, "the voucher is absent"))
 
     def redeem_voucher(self, teller: Teller) -> None:
         self.check_voucher(teller)
+        edges = self.restore_edges
         try:
             teller.delete(self.voucher_key)
         except Refused as refusal:
             self.voucher |= {False} if refusal.maybe_applied else set()
             raise
-        self.voucher = {False}
+        self.voucher = {False} if edges == self.restore_edges and edges % 2 == 0 else {False, True}
 
     def log_in(self, teller: Teller) -> None:
         if (home := teller.home_of(self.subject, self.alias)) != self.home:

@@ -17,7 +17,7 @@ from processes import PLACES, attempts
 from rules import HOMES, PREFIXES, Rules
 from tellers import HttpTeller, NativeTeller, RedisTeller, Refused, Teller
 from violation import Invariant, Violation
-from world import World
+from world import Site, World
 
 MEAN_PAUSE_S = 0.5
 
@@ -56,11 +56,24 @@ def lose_accounts(world: World, policies: Collection[str]) -> None:
             account.fall_back()
 
 
-def may_visit(world: World, account: Account) -> bool:
+@contextmanager
+def reviving_vouchers(world: World) -> Iterator[None]:
+    """`backup restore` into a policy that serves brings back the keys that were deleted since the backup."""
+    for account in world.accounts:
+        account.restore_edges += 1
+    try:
+        yield
+    finally:
+        for account in world.accounts:
+            account.voucher = account.voucher | {True}
+            account.restore_edges += 1
+
+
+def may_visit(site: Site, account: Account, policy: str) -> bool:
     """`backup restore` alone lets a policy serve before its keys are back, so the operator holds the application."""
-    recovery = world.site.recovery
-    return not account.is_closed and (recovery is None or recovery.is_guarded or policy_of(world, account)
-                                      in recovery.restored | world.site.expectations.unfilled)
+    recovery = site.recovery
+    return not account.is_closed and (recovery is None or recovery.is_guarded
+                                      or policy in recovery.restored | site.expectations.unfilled)
 
 
 def must_serve(world: World, account: Account) -> bool:
@@ -96,10 +109,10 @@ def ask(world: World, account: Account, request: Callable[[Teller], None], telle
 
 def keep_visiting(world: World, account: Account, is_spared: bool, done: threading.Event) -> None:
     """Each visit is a deposit and another request. They are not from the seed, since timing decides what they meet."""
-    served = time.monotonic()
+    served, site, policy = time.monotonic(), world.site, policy_of(world, account)
     with tellers_of(world, account) as tellers:
         while not done.wait(random.uniform(0, 2 * MEAN_PAUSE_S)):
-            if not may_visit(world, account):
+            if not may_visit(site, account, policy):
                 continue
             teller = random.choice(tellers)
             if (refusal := ask(world, account, account.add, teller)) is None:
@@ -170,7 +183,8 @@ def check_account(world: World, account: Account) -> None:
 def check_accounts(world: World) -> None:
     """Leaves out a policy without a quorum, since each of its requests would take seconds to fail."""
     accounts = [account for account in world.accounts
-                if may_visit(world, account) and policy_of(world, account) not in world.site.lost_policies]
+                if (policy := policy_of(world, account)) not in world.site.lost_policies
+                and may_visit(world.site, account, policy)]
     with ThreadPoolExecutor(max(1, len(accounts))) as pool:
         report_all(world, [pool.submit(check_account, world, account).result for account in accounts])
     world.site.cluster.note(f"balances: {[(account.key, account.least, account.most) for account in accounts]}")

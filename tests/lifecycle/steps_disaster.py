@@ -11,7 +11,7 @@ from absences import (check_backups_of_unfilled, check_stand_ins, check_status, 
                       read_missing)
 from administration import approve_proposals, insist, no_way_out, persist, read_rules
 from audits import check_audits
-from bank import banking, check_accounts, lose_accounts, resume_banking
+from bank import banking, check_accounts, lose_accounts, resume_banking, reviving_vouchers
 from feeds import delete_restored_feeds
 from invariants import check_files, check_restored_bindings, check_whole_value, read_homes, read_key, readable
 from model import ABSENT, Source
@@ -205,8 +205,9 @@ def note_attached(world: World, recovery: Recovery) -> None:
 
 
 def restore_by_hand(world: World, recovery: Recovery, *selection: str) -> Result:
-    return follow_advice(world, recovery, "backup", "restore", "--to", "latest", *selection, "--confirm", CLUSTER,
-                         "--wait")
+    with reviving_vouchers(world):
+        return follow_advice(world, recovery, "backup", "restore", "--to", "latest", *selection, "--confirm", CLUSTER,
+                             "--wait")
 
 
 def policies_within_reach(world: World, recovery: Recovery) -> list[str]:

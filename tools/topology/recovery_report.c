@@ -259,6 +259,14 @@ static void compare_policies(struct report *report)
 	for (uint32_t i = 0; i < lacking->policy_count; i++)
 		if (inherited_policy_lacks_keys(&lacking->policies[i]))
 			compare_policy(report, lacking->policies[i].name, NULL);
+	if (report->then != NULL || report->recovery->in_place)
+		return;
+	for (const struct policy *at = report->map->policies; at < report->map->policies + report->map->policy_count;
+		at++)
+		if (!lacks_policy(report, at->name) && !policy_is_given_up(report->map, at->name) &&
+			!policy_is_emptied(report->map, at->name))
+			add_unseen_shards(report, at,
+				add(report, "policy", at->name, PRESENT, "no backup could be read to compare it with"));
 }
 
 /* Sets *awaited to a policy of the binding that is not restored, if it has one. */
