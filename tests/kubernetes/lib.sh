@@ -11,7 +11,7 @@ export CHART=$TREE/deploy/kubernetes PATH=$BUILD/tools/kubernetes/bin:$PATH
 computer_state() {
 	grep -H . /proc/sys/{vm/{overcommit_memory,panic_on_oom},kernel/{hostname,panic,panic_on_oops,keys/root_max{keys,bytes}}} \
 		/proc/sys/net/{ipv4/{ip_forward,conf/all/route_localnet},netfilter/nf_conntrack_{max,buckets}} 2>/dev/null
-	find /sys/fs/cgroup -type d \( -name 'kubepods*' -o -name "domicile-test-$$-*" \) -prune 2>/dev/null
+	find /sys/fs/cgroup \( -name 'kubepods*' -o -name "domicile-test-$$-*" \) -prune -print -o -name 'domicile-test-*' -prune 2>/dev/null
 }
 
 in_cluster() { # 'IMAGE...' 'ZONE...'
