@@ -28,7 +28,7 @@ async function keyv() {
 	await cache.setMany(keys.map((key, i) => ({ key, value: { i }, ttl: TTL_MS })));
 	same(await cache.getMany(keys), range(12).map((i) => ({ i })));
 	same(await cache.hasMany([keys[0], 'none']), [true, false]);
-	same(await cache.deleteMany(keys.slice(0, 6)), true);
+	same(await cache.deleteMany(keys.slice(0, 6)), Array(6).fill(true));
 	same([await cache.get(keys[0]), await cache.get(keys[6])], [undefined, { i: 6 }]);
 	await cache.clear();
 	same(await cache.get(keys[6]), undefined);
