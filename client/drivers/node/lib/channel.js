@@ -110,4 +110,4 @@ class Channel {
 	}
 }
 
-module.exports = { Channel };
+exports.Channel = Channel;

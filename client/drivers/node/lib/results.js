@@ -147,4 +147,5 @@ class Result {
 	}
 }
 
-module.exports = { Result, Row };
+exports.Result = Result;
+exports.Row = Row;

@@ -402,7 +402,7 @@ class Transaction {
 		});
 	}
 
-	/** Identifies the call of expect() or setAlias() that failed, if one did. @param {ConflictError} error */
+	/** Identifies the call of expect() or setAlias() that failed, if one did. @param {api.ConflictError} error */
 	#failedExpect(error) {
 		// Lost aliases count as one: with several, each conflict may name a different one.
 		if ([...this.#aliases.values()].some(({ key, claim }) => claim && error.key?.equals(key))) return 'alias';

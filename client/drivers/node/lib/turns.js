@@ -79,4 +79,4 @@ class Turn {
 	}
 }
 
-module.exports = { Turn };
+exports.Turn = Turn;
