@@ -10,12 +10,20 @@ VERSION   := 0.5.0
 VARIANT   ?= release
 BUILD     ?= build
 OUT       := $(BUILD)/$(VARIANT)
-CC        ?= gcc
 AR        ?= ar
 PREFIX    ?= /usr/local
 DESTDIR   ?=
 V         ?= 0
 Q         := $(if $(filter 1,$(V)),,@)
+
+# The sources are C23 and C++23. Debian 12 and 13 have no GCC 16, so there the default is Clang, which `make deps` installs.
+CLANG     := clang-22
+is_current = $(filter current,$(shell printf '\043if __GNUC__ >= 16 || __clang_major__ >= 22\ncurrent\n\043endif\n' | $(1) -E -P - 2>/dev/null))
+ifeq ($(origin CC),default)
+CC        := $(if $(call is_current,cc),cc,$(CLANG))
+endif
+CC_IS_CURRENT := $(call is_current,$(CC))
+require_compiler = $(if $(CC_IS_CURRENT),,$(error $(CC) is not GCC 16, Clang 22 or later; run `make deps`, or set CC))
 
 WARNINGS  := -Wall -Wextra -Wconversion -Wshadow -Wstrict-prototypes -Wmissing-prototypes -Wvla
 # `make test` and CI set WERROR=1. Other builds must survive the new warnings of a newer compiler.
@@ -34,7 +42,7 @@ ifeq ($(CFLAGS_$(VARIANT)),)
 $(error unknown VARIANT '$(VARIANT)': release, debug, asan, ubsan, tsan)
 endif
 # Assertions stay on in every variant: nothing here defines NDEBUG.
-CFLAGS_ALL := -std=gnu11 $(WARNINGS) $(HARDENING) $(CFLAGS_$(VARIANT)) -I. -DDOMICILE_VERSION='"$(VERSION)"' $(CFLAGS)
+CFLAGS_ALL := -std=gnu23 $(WARNINGS) $(HARDENING) $(CFLAGS_$(VARIANT)) -I. -DDOMICILE_VERSION='"$(VERSION)"' $(CFLAGS)
 LDFLAGS_ALL := $(filter -fsanitize%,$(CFLAGS_$(VARIANT))) -Wl,-z,relro,-z,now $(LDFLAGS)
 # Tests are some hundred programs, for which linking is most of the work: by lld where there is one.
 # Not by mold: version 1.10 loops for ever on some layouts.
@@ -62,9 +70,9 @@ CFLAGS_server_redis_script_worker := $(patsubst -I%,-isystem %,$(shell pkg-confi
 CFLAGS_storage_engine := $(shell pkg-config --cflags rocksdb 2>/dev/null) \
 	-DROCKSDB_MAJOR=$(firstword $(subst ., ,$(shell pkg-config --modversion rocksdb 2>/dev/null)) 0) \
 	-DROCKSDB_LEAKS_BLOBS=$(shell pkg-config --exists 'rocksdb >= 9.4' 'rocksdb < 9.7.4' && echo 1 || echo 0)
-# For the C++ files. RocksDB's headers need C++20 from 10.7 on. Some builds of it have no RTTI, and a class with RTTI
-# cannot derive from theirs. Hidden symbols keep our copies of its inline functions from replacing its own.
-CXXFLAGS_rocksdb := -std=gnu++$(shell pkg-config --exists 'rocksdb >= 10' && echo 20 || echo 17) -fno-rtti \
+# For the C++ files. Some builds of RocksDB have no RTTI, and a class with RTTI cannot derive from theirs.
+# Hidden symbols keep our copies of its inline functions from replacing its own.
+CXXFLAGS_rocksdb := -std=gnu++23 -fno-rtti \
 	-fvisibility=hidden -fvisibility-inlines-hidden $(patsubst -I%,-isystem %,$(CFLAGS_storage_engine))
 
 # --- folders ---------------------------------------------------------------------------------
@@ -110,7 +118,7 @@ all: $(OUT)/bin/domiciled $(OUT)/bin/domctl $(OUT)/bin/dombench $(OUT)/bin/wanla
 
 # The list of headers appears whole: another make may be reading these lists (tests/run-all).
 $(OUT)/obj/%.o: %.c
-	@mkdir -p $(@D)
+	@$(require_compiler)mkdir -p $(@D)
 	@$(if $(filter 1,$(V)),,echo "  CC      $<")
 	$(Q)$(CC) $(CFLAGS_ALL) $(CFLAGS_$(subst /,_,$(patsubst %/,%,$(dir $*)))) -MMD -MP -MF $@.new -c $< -o $@ && mv $@.new $(@:.o=.d)
 

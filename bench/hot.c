@@ -146,7 +146,7 @@ static int run_clients(struct hot_client *clients, uint64_t count, uint64_t seco
 
 int bench_hot(int argc, char **argv)
 {
-	static struct hot_client clients[HOT_CLIENTS_MAX];
+	struct hot_client clients[HOT_CLIENTS_MAX] = {};
 	const char *names[HOT_KEYS] = { NULL };
 	uint64_t count = 5, seconds = 20, connected = 0;
 	struct run_flags run = RUN_FLAGS;

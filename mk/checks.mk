@@ -77,11 +77,11 @@ help:
 	  'make bench-deps         install the benchmark dependencies' \
 	  'make wanlab          build only the WAN emulator (bench/wan; running it needs root)' \
 	  '' \
-	  'Variables:           VARIANT=release|debug|asan|ubsan|tsan  CC=gcc|clang  BUILD=dir  V=1  BUILD_COMMIT=id (without git)'
+	  'Variables:           VARIANT=release|debug|asan|ubsan|tsan  CC=gcc|clang-22  BUILD=dir  V=1  BUILD_COMMIT=id (without git)'
 
 # --- dependencies --------------------------------------------------------------------------------
 # package=probe: what proves that it is there (tests/checks/deps).
-DEPS := gcc=cmd:gcc g++=cmd:g++ make=cmd:make pkg-config=cmd:pkg-config \
+DEPS := gcc=cmd:gcc g++=cmd:g++ $(if $(filter $(CLANG),$(CC)),$(CLANG)=cmd:$(CLANG)) make=cmd:make pkg-config=cmd:pkg-config \
 	libevent-dev=pc:libevent librocksdb-dev=pc:rocksdb liblz4-dev=pc:liblz4 libxxhash-dev=pc:libxxhash \
 	libssl-dev=pc:openssl zlib1g-dev=pc:zlib libfyaml-dev=pc:libfyaml libjansson-dev=pc:jansson libedit-dev=pc:libedit \
 	libjemalloc-dev=pc:jemalloc libcurl4-openssl-dev=pc:libcurl libcsv-dev=file:/usr/include/csv.h \
@@ -93,8 +93,8 @@ QUICK_DEPS := libcmocka-dev=pc:cmocka openssl=cmd:openssl python3=file:/usr/bin/
 	mandoc=cmd:mandoc curl=cmd:curl procps=cmd:ps
 # What only the checks and tests need, also other people's programs that Domicile is held against.
 TEST_DEPS := git=cmd:git patch=cmd:patch ca-certificates=file:/etc/ssl/certs/ca-certificates.crt systemd=cmd:systemd-analyze \
-	clang-tidy=cmd:clang-tidy shellcheck=cmd:shellcheck flake8=cmd:flake8 mypy=cmd:mypy \
-	clang=cmd:clang clang-format=cmd:clang-format libclang-rt-14-dev=clang-rt:libclang_rt.fuzzer \
+	clang-tidy-22=cmd:clang-tidy-22 shellcheck=cmd:shellcheck flake8=cmd:flake8 mypy=cmd:mypy \
+	$(CLANG)=cmd:$(CLANG) clang-format=cmd:clang-format libclang-rt-22-dev=dpkg: \
 	python3-cryptography=file:/usr/lib/python3/dist-packages/cryptography \
 	python3-yaml=file:/usr/lib/python3/dist-packages/yaml tshark=cmd:tshark \
 	redis-server=cmd:redis-server python3-redis=file:/usr/lib/python3/dist-packages/redis nodejs=cmd:node npm=cmd:npm \
@@ -239,7 +239,7 @@ install: $(OUT)/domiciled@.service all
 
 # Debian packages, in build/deb. The console is built first unless CONSOLE names a prebuilt one.
 # dpkg-buildpackage accepts only installed packages, whatever else provides their files, so dpkg is asked.
-DEB_DEPS := $(foreach d,build-essential debhelper $(DEPS),$(firstword $(subst =, ,$(d)))=dpkg:)
+DEB_DEPS := $(foreach d,build-essential debhelper $(CLANG) $(DEPS),$(firstword $(subst =, ,$(d)))=dpkg:)
 CONSOLE_DEPS := nodejs=cmd:node npm=cmd:npm ca-certificates=file:/etc/ssl/certs/ca-certificates.crt
 .PHONY: deb
 deb:

@@ -11,7 +11,7 @@ demo:
 
 # --- fuzzers: clang, one binary each. FUZZER=name selects one, and INPUT=file replays an input ------
 FUZZ_OUT := $(BUILD)/fuzz
-FUZZ_FLAGS := -std=gnu11 -O1 -gline-tables-only -fsanitize=fuzzer,address,undefined -fno-sanitize-recover=all -I. -DDOMICILE_VERSION='"$(VERSION)"'
+FUZZ_FLAGS := -std=gnu23 -O1 -gline-tables-only -fsanitize=fuzzer,address,undefined -fno-sanitize-recover=all -I. -DDOMICILE_VERSION='"$(VERSION)"'
 FUZZ_BASE := $(filter-out base/random.c,$(call sources,base)) base/random.c
 FUZZERS := backup_store table autopilot backup_state map frame rebuild recovery policy topology journal ledger receipt http redis
 FUZZ_SOURCES_frame   := tests/fuzz/fuzz_frame.c $(wildcard wire/codec*.c wire/command*.c wire/copy_check*.c wire/feed*.c) wire/alias.c \
@@ -105,11 +105,11 @@ FUZZ_LIBS_name_list  := $(LIBS_tools)
 -include $(call below,$(FUZZ_OUT)/obj,*.d)
 $(FUZZ_OUT)/obj/%.o: %.c
 	@mkdir -p $(@D)
-	$(Q)clang $(FUZZ_FLAGS) -MMD -MP -c -o $@ $<
+	$(Q)$(CLANG) $(FUZZ_FLAGS) -MMD -MP -c -o $@ $<
 define FUZZ_RULE
 $(FUZZ_OUT)/fuzz_$(1): $(patsubst %.c,$(FUZZ_OUT)/obj/%.o,$(FUZZ_SOURCES_$(1)))
 	@$$(if $$(filter 1,$$(V)),,echo "  FUZZ    $$@")
-	$$(Q)clang $(FUZZ_FLAGS) $(FAST_LINK) -o $$@ $$^ $(FUZZ_LIBS_$(1)) -lpthread
+	$$(Q)$(CLANG) $(FUZZ_FLAGS) $(FAST_LINK) -o $$@ $$^ $(FUZZ_LIBS_$(1)) -lpthread
 endef
 $(foreach f,$(FUZZERS),$(eval $(call FUZZ_RULE,$(f))))
 # SLICE=2/5 selects every fifth word of a list, starting with the second.
@@ -147,13 +147,13 @@ $(addprefix $(OUT)/tests/unit/server/test_restore_,run outage subjects): LDFLAGS
 $(BUILD)/powercut.so $(BUILD)/sick.so $(BUILD)/reroute.so: $(BUILD)/%.so: tests/lib/%.c
 	@mkdir -p $(@D)
 	@$(if $(filter 1,$(V)),,echo "  SHIM    $@")
-	$(Q)$(CC) -std=gnu11 -O2 -g -U_FORTIFY_SOURCE $(WARNINGS) -I. -shared -fPIC -o $@ $< -ldl -lpthread
+	$(Q)$(CC) -std=gnu23 -O2 -g -U_FORTIFY_SOURCE $(WARNINGS) -I. -shared -fPIC -o $@ $< -ldl -lpthread
 
 # --- the shim that writes TLS keys for a test, likewise -------------------------------------------------
 $(BUILD)/keylog.so: tests/lib/keylog.c
 	@mkdir -p $(@D)
 	@$(if $(filter 1,$(V)),,echo "  SHIM    $@")
-	$(Q)$(CC) -std=gnu11 -O2 -g $(WARNINGS) -I. -shared -fPIC -o $@ $< -ldl -lssl
+	$(Q)$(CC) -std=gnu23 -O2 -g $(WARNINGS) -I. -shared -fPIC -o $@ $< -ldl -lssl
 
 # --- plain test programs under tests/lib ---------------------------------------------------------------
 $(OUT)/tests/lib/%: $(OUT)/obj/tests/lib/%.o $(call objects,tests/lib/linearizability.c) $(call archives,storage policy base)
