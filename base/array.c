@@ -25,10 +25,10 @@ static size_t resize(void *items, size_t item_size, size_t count, size_t more, s
 
 	assert(capacity > 0);
 	memcpy(&array, items, sizeof(array));
-	array = realloc(array, capacity * item_size);
-	if (array == NULL)
+	void *resized = realloc(array, capacity * item_size);
+	if (resized == NULL)
 		return 0;
-	memcpy(items, &array, sizeof(array));
+	memcpy(items, &resized, sizeof(resized));
 	return capacity;
 }
 

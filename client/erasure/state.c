@@ -119,6 +119,7 @@ static void add_silent_node(const struct cluster_map *map, uint64_t id, struct e
 		return;
 	snprintf(wait.text, sizeof(wait.text), "node %s in region %s did not answer", map_node_name(map, id),
 		map->regions[node->region].name);
+	/* NOLINTNEXTLINE(*-too-small-loop-variable): the bound is a small constant. */
 	for (; wait.stage < ERASE_STAGES; wait.stage++)
 		erase_state_add_wait(state, &wait);
 }

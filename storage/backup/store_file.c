@@ -278,6 +278,7 @@ static enum status walk_entry(const struct walk *walk, DIR *directory, const cha
 	if (leaf[0] == '.' || length >= (int)sizeof(name) || strcmp(name, UPLOADS) == 0 ||
 		strcmp(name, "lost+found/") == 0)
 		return STATUS_OK;
+	/* NOLINTNEXTLINE(*.StdCLibraryFunctions): dirfd() cannot fail on an open directory. */
 	if (fstatat(dirfd(directory), leaf, &about, 0) != 0) {
 		int number = errno;
 		struct path path = path_of(walk->store, name);

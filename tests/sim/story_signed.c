@@ -320,6 +320,7 @@ static enum status set_owners(struct world *world, unsigned count, struct cluste
 	static struct change change;
 	struct meta_result result;
 	policy = *map_policy_by_name(world_newest_map(world), "eu-only");
+	/* NOLINTNEXTLINE(*-too-small-loop-variable): count is a number of owners. */
 	for (policy.owners.count = 0; policy.owners.count < count; policy.owners.count++)
 		if (!selector_parse(world_places[policy.owners.count], &policy.owners.at[policy.owners.count], NULL))
 			abort();

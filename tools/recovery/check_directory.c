@@ -326,6 +326,7 @@ static void judge(struct merge *merge, const struct listed_row *listed, size_t c
 		return;
 	/* Writing a lost entry is safe even then, since that waits for the intent and expects the old version. */
 	if (verdict.safe.action != REPAIR_WRITE_ENTRY &&
+		/* NOLINTNEXTLINE(*.NullDereference): gather() returns false without the directory's shard. */
 		entry_may_be_prepared(&merge->rows, merge->shards[RECONCILE_DIRECTORY]->state.txns.oldest))
 		return;
 	const struct map_shard *shard = merge->shards[verdict.home]->shard;

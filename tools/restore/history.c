@@ -181,6 +181,7 @@ static void take_answer(struct restore_plan *plan, const struct clusters *cluste
 	if (!map_feature(map, FEATURE_LINEAGE))
 		return;
 	plan->ancestors = answer->ancestors;
+	/* NOLINTNEXTLINE(*-too-small-loop-variable): both lists have the same capacity. */
 	for (ids->count = 0; ids->count < plan->ancestors.count; ids->count++)
 		memcpy(ids->ids[ids->count], plan->ancestors.at[ids->count].cluster, LINEAGE_ID_SIZE);
 }

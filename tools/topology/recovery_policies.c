@@ -139,6 +139,7 @@ static struct invocation *accepting_line(
 		add_flag(invocation, "to", "latest");
 	add_flag(invocation, "target", json_string_value(json_object_get(survey->policies, policy)));
 	add_flag(invocation, "policy", policy);
+	/* NOLINTNEXTLINE(*.NonNullParamChecker): a survey that lists a policy has rules. */
 	if (memcmp(survey->rules->cluster, recovery->up.session.map->cluster, LINEAGE_ID_SIZE) != 0)
 		add_flag(invocation, "history", history);
 	return invocation;

@@ -488,5 +488,6 @@ int run_subject_import(const struct invocation *invocation)
 	free(import);
 	if (file != stdin)
 		fclose(file);
+	/* NOLINTNEXTLINE(*-unix.Stream): fopen() never returns stdin. */
 	return code;
 }

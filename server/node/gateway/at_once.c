@@ -105,6 +105,7 @@ static void reply_value(
 	struct reply_row row;
 
 	add_value(&reply->reply, stored, &row);
+	/* NOLINTNEXTLINE(*.StackAddressEscape): the reply is not used after it is sent. */
 	node_reply(node, pending->connection, reply);
 }
 

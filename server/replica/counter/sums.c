@@ -329,6 +329,7 @@ static enum status replace_add(struct buffer **body, struct command *command, st
 		return STATUS_CORRUPT;
 	set_result(command, addition_unmask(&addition, masked), expires_us, text);
 	command->kind = COMMAND_PUT;
+	/* NOLINTNEXTLINE(*.StackAddressEscape): on success, the command points into the new body. */
 	return replace_body(body, command);
 }
 

@@ -2,6 +2,13 @@
 #ifndef DOMICILE_TESTS_CLIENT_SUBJECT_WORLD_H
 #define DOMICILE_TESTS_CLIENT_SUBJECT_WORLD_H
 
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
 #include "tests/unit/client/world.h"
 
 enum { DIRECTORY = EVERYWHERE };

@@ -2,8 +2,14 @@
 #ifndef DOMICILE_TESTS_UNIT_REDIS_ACCESS_FIXTURE_H
 #define DOMICILE_TESTS_UNIT_REDIS_ACCESS_FIXTURE_H
 
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
+
+#include <cmocka.h>
 
 #include "server/front_access.h"
 

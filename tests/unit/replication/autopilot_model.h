@@ -3,7 +3,13 @@
 #ifndef DOMICILE_TESTS_REPLICATION_AUTOPILOT_MODEL_H
 #define DOMICILE_TESTS_REPLICATION_AUTOPILOT_MODEL_H
 
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
 #include <stdio.h>
+
+#include <cmocka.h>
 
 #include "base/prng.h"
 #include "policy/autopilot/controller.h"

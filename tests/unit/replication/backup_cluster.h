@@ -3,6 +3,14 @@
 #ifndef DOMICILE_TESTS_REPLICATION_BACKUP_CLUSTER_H
 #define DOMICILE_TESTS_REPLICATION_BACKUP_CLUSTER_H
 
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+
+#include <cmocka.h>
+
 #include "policy/backup/change.h"
 #include "tests/unit/replication/meta_apply.h"
 

@@ -133,6 +133,7 @@ static void test_the_directory_ignores_late_steps(void **state)
 	assert_verdict(step_at_directory(&step, SOURCE, &entry), STEP_WRITE, STATUS_OK);
 	assert_int_equal(step_at_directory(&step, SOURCE, &entry).entry.home, DESTINATION);
 	entry.id++;
+	/* NOLINTNEXTLINE(*-too-small-loop-variable): the bound is a small constant. */
 	for (step.kind = SUBJECT_STEP_PIN; step.kind <= SUBJECT_STEP_REMOVE; step.kind++) {
 		assert_verdict(step_at_directory(&step, SOURCE, &entry), STEP_KEEP, STATUS_OK);
 		assert_verdict(step_at_directory(&step, SOURCE, NULL), STEP_KEEP, STATUS_OK);

@@ -84,6 +84,7 @@ static void test_an_existing_directory_keeps_its_reads(void **state)
 	const struct policy eu = home_in("eu"), *const homes[] = { &eu };
 	struct policy previous = { .reads = READS_LEADER }, directory;
 
+	/* NOLINTNEXTLINE(*-too-small-loop-variable): the bound is a small constant. */
 	for (; previous.reads <= READS_LOCAL; previous.reads++) {
 		assert_true(subject_directory_rules(map, homes, 1, &previous, &directory));
 		assert_int_equal(directory.reads, previous.reads);

@@ -3,6 +3,13 @@
 #ifndef DOMICILE_TESTS_UNIT_SERVER_DIRECT_REQUESTS_H
 #define DOMICILE_TESTS_UNIT_SERVER_DIRECT_REQUESTS_H
 
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
 #include "server/node/gateway/gateway.h"
 #include "server/node/node_internal.h"
 #include "tests/unit/server/birth.h"

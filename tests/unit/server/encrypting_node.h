@@ -4,7 +4,13 @@
 #define DOMICILE_TESTS_ENCRYPTING_NODE_H
 
 #include <jansson.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
 #include <stdio.h>
+
+#include <cmocka.h>
 
 #include "base/log.h"
 #include "policy/map/change.h"

@@ -2,11 +2,17 @@
 #ifndef DOMICILE_TESTS_KEY_SERVICES_H
 #define DOMICILE_TESTS_KEY_SERVICES_H
 
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
+
+#include <cmocka.h>
 
 #include "server/daemon/encryption/key_services.h"
 

@@ -2,6 +2,13 @@
 #ifndef DOMICILE_TESTS_UNIT_SERVER_REACTORS_FIXTURE_H
 #define DOMICILE_TESTS_UNIT_SERVER_REACTORS_FIXTURE_H
 
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
 #include "tests/unit/server/birth.h"
 
 #include "base/buffer.h"

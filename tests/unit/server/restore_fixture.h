@@ -3,8 +3,14 @@
 #ifndef DOMICILE_TESTS_UNIT_SERVER_RESTORE_FIXTURE_H
 #define DOMICILE_TESTS_UNIT_SERVER_RESTORE_FIXTURE_H
 
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
 #include <stdio.h>
 #include <unistd.h>
+
+#include <cmocka.h>
 
 #include "base/clock.h"
 #include "base/time_units.h"

@@ -538,6 +538,7 @@ static void test_require_erase_covers_every_way_to_a_record(void **state)
 		request = (struct erase_request){ .kind = ERASE_KEY, .name_hash = hash_keyed(own, map->hash_secret) };
 		assert_true(erase_rights_cover(map, &tidy, &request, own, one));
 		assert_int_equal(erase_rights_missing(&tidy, &request, other), missing);
+		/* NOLINTNEXTLINE(*-too-small-loop-variable): the bound is a small constant. */
 		for (request.kind = ERASE_KEY; request.kind <= ERASE_SUBJECT; request.kind++) {
 			assert_int_equal(erase_rights_missing(&owner, &request, none), missing);
 			assert_int_equal(erase_rights_cover(map, &tidy, &request, none, one), !required);
@@ -611,6 +612,7 @@ static void test_a_node_can_only_list_a_backup_target(void **state)
 	struct packer packer;
 
 	(void)state;
+	/* NOLINTNEXTLINE(*-too-small-loop-variable): the bound is a small constant. */
 	for (task.kind = BACKUP_TASK_LIST; task.kind <= BACKUP_TASK_PRUNE; task.kind++) {
 		task.policy[0] = task.kind == BACKUP_TASK_VERIFY ? 'p' : '\0';
 		pack_init(&packer, body, sizeof(body));

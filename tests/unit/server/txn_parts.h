@@ -2,6 +2,13 @@
 #ifndef DOMICILE_TESTS_UNIT_SERVER_TXN_PARTS_H
 #define DOMICILE_TESTS_UNIT_SERVER_TXN_PARTS_H
 
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
 #include "wire/command.h"
 #include "wire/command_add.h"
 #include "wire/txn_range.h"

@@ -2,7 +2,13 @@
 #ifndef DOMICILE_TESTS_UNIT_STORAGE_VERSIONED_STORE_H
 #define DOMICILE_TESTS_UNIT_STORAGE_VERSIONED_STORE_H
 
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
 #include <stdio.h>
+
+#include <cmocka.h>
 
 #include "base/array.h"
 #include "storage/backup/store_versions.h"

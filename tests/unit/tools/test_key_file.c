@@ -1,4 +1,5 @@
 /* The formats of `key export` and `key import`, and Redis URLs. */
+#include <assert.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -88,6 +89,7 @@ static void assert_every_pair_survives(enum table_format format)
 	struct key_reader reader;
 	struct key_row row;
 
+	assert(file != NULL);
 	key_write_header(file, format, false);
 	for (size_t i = 0; i < pairs; i++)
 		key_write_row(file, format, false,
@@ -95,7 +97,7 @@ static void assert_every_pair_survives(enum table_format format)
 				.value = samples[i % count],
 				.expires_at_ms = (int64_t)(i % 2 * 1936776600123),
 				.home = i % 3 == 2 ? "de" : NULL });
-	rewind(file);
+	assert_int_equal(fseek(file, 0, SEEK_SET), 0);
 	key_reader_open(&reader, file, TABLE_DETECT);
 	for (size_t i = 0; i < pairs; i++) {
 		assert_true(key_reader_next(&reader, &row));

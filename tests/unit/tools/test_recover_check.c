@@ -288,6 +288,7 @@ static void test_a_sign_up_in_progress_is_no_finding(void **state)
 	checked[DESTINATION].state.txns.oldest = 51;
 	judge(&merge, &marker, 1);
 	assert_int_equal(findings.count, 1);
+	/* NOLINTNEXTLINE(*.NullDereference): the count is 1. */
 	assert_int_equal(findings.at[0].kind, FINDING_ENTRY_MISSING);
 	free(findings.at);
 }
