@@ -4,7 +4,7 @@ LINT_PACKAGES := $(foreach p,lint console,$(BUILD)/npm/$(p)/node_modules/.packag
 
 .PHONY: lint check-lint lint-packages
 lint-packages: $(LINT_PACKAGES)
-lint: export LINT_CFLAGS = -std=gnu11 -I. -Iclient -DDOMICILE_VERSION='"$(VERSION)"' $(CFLAGS_storage_engine) \
+lint: export LINT_CFLAGS = -I. -Iclient -DDOMICILE_VERSION='"$(VERSION)"' $(CFLAGS_storage_engine) \
 	$(CFLAGS_server_redis_script_worker) $(CFLAGS_server_daemon_encryption) $(DRIVER_LINT_CFLAGS)
 lint: export LINT_CXXFLAGS = -I. $(CXXFLAGS_rocksdb)
 lint: $(LINT_PACKAGES)
