@@ -468,10 +468,12 @@ void workload_add_snapshot(struct workload *workload, const struct workload_row 
 		if (call.keys[0].slot == 0)
 			add_keys(workload, &call, FIRST_TABLE, WORKLOAD_TABLES);
 		call.client = SNAPSHOT_CLIENT;
-		for (const struct workload_row *row = rows; row < rows + count; row++)
-			if (find_key(&call, bytes_text(row->key)) != NULL)
-				workload_found(
-					workload, &call, bytes_text(row->key), bytes_text(row->value), row->version);
+		for (size_t i = 0; i < count; i++) {
+			const struct bytes value = bytes_text(rows[i].value), key = bytes_text(rows[i].key);
+
+			if (find_key(&call, key) != NULL)
+				workload_found(workload, &call, key, value, rows[i].version);
+		}
 		txn_history_record(
 			&workload->history, &call, (struct workload_result){ .outcome = WORKLOAD_OK }, UINT64_MAX);
 	}

@@ -90,7 +90,10 @@ static void test_group_messages(void **state)
 static void test_node_messages(void **state)
 {
 	(void)state;
-	MESSAGE("hello", OF_NODE(MESSAGE_HELLO, .hello = { 3, { 1, 2 }, "0123456789abcdef", 4, 5, 6, SLICE("eu/de") }));
+	MESSAGE("hello", OF_NODE(MESSAGE_HELLO, .hello = { 3, { 1, 2 },
+							{ '0', '1', '2', '3', '4', '5', '6', '7', '8', '9', 'a', 'b',
+								'c', 'd', 'e', 'f' },
+							4, 5, 6, SLICE("eu/de") }));
 	MESSAGE("ping", OF_NODE(MESSAGE_PING, .ping = { 1, 2, 3, 4, 5 }));
 	MESSAGE("pong", OF_NODE(MESSAGE_PONG, .pong = { 11, 12, 3, 4, 5, 6, 7, 8, 2, sample.scratch.relays }),
 		.scratch.relays = { { 13, 14, 15 }, { 16, 17, 18 } });
