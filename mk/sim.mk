@@ -15,7 +15,7 @@ SIM_LINK = $(link) $(FAST_LINK) $(SIM_WRAPS:%=-Wl,--wrap=%) $^ $(LIBS_domctl) $(
 $(OUT)/tests/sim/sim: $(call objects,tests/sim/main.c) $(SIM_INPUTS)
 	$(SIM_LINK)
 
-# --- instructions per put and get in the simulator. The bounds are for gcc 12 on x86-64 ------------------------------------
+# --- instructions per put and get in the simulator. The bounds are for GCC 16 on x86-64 ------------------------------------
 INSTRUCTION_BOUNDS := put=31800 get=9500
 $(OUT)/tests/sim/pipelined: $(call objects,tests/sim/pipelined.c) $(SIM_INPUTS)
 	$(SIM_LINK)
