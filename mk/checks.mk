@@ -18,7 +18,7 @@ help:
 	  'make clean           remove what was built' \
 	  '' \
 	  'The console' \
-	  'make console         the web console, which the next make builds into the node (Node.js and npm)' \
+	  'make console         the web console, which the next make builds into the node (Node.js 26 and npm)' \
 	  '' \
 	  'Tests and checks' \
 	  'make test-deps       install the dependencies of all tests and checks' \
@@ -210,7 +210,7 @@ COMPLETIONS ?= share/bash-completion/completions share/zsh/site-functions share/
 install: $(OUT)/domiciled@.service all
 	$(Q)+if [ '$(origin CONSOLE)' = file ] && command -v npm >/dev/null && $(MAKE) --no-print-directory console; then \
 	  $(MAKE) --no-print-directory all; fi
-	$(Q)[ -e $(CONSOLE)/land.json ] || echo 'install: warning: installing without the web console; building it needs npm and its registry, or pass CONSOLE=DIR' >&2
+	$(Q)[ -e $(CONSOLE)/land.json ] || echo 'install: warning: installing without the web console; building it needs Node.js 26, npm and its registry, or pass CONSOLE=DIR' >&2
 	$(Q)$(INSTALL) -d $(addprefix $(DESTDIR)$(PREFIX)/,bin $(LIBDIR)/pkgconfig lib/systemd/system lib/sysusers.d lib/tmpfiles.d include $(COMPLETIONS))
 	$(Q)$(INSTALL) -m 755 $(addprefix $(OUT)/bin/,domiciled domctl dombench) $(DESTDIR)$(PREFIX)/bin/
 	$(Q)$(INSTALL) -m 755 $(OUT)/lib/libdomicile.so.0 $(DESTDIR)$(PREFIX)/$(LIBDIR)/
@@ -245,7 +245,7 @@ CONSOLE_DEPS := nodejs=cmd:node npm=cmd:npm ca-certificates=file:/etc/ssl/certs/
 deb:
 	$(Q)tests/checks/deps $(DEB_DEPS) $(if $(filter file,$(origin CONSOLE)),$(CONSOLE_DEPS))
 	$(Q)+[ '$(origin CONSOLE)' != file ] || $(MAKE) --no-print-directory console || \
-	  echo "deb: warning: packaging without the web console; building it needs the npm registry, or pass CONSOLE=DIR" >&2
+	  echo "deb: warning: packaging without the web console; building it needs Node.js 26 and the npm registry, or pass CONSOLE=DIR" >&2
 	$(Q)deploy/build-deb $(VERSION) $(BUILD)/deb $(CONSOLE)
 
 .PHONY: clean

@@ -32,6 +32,9 @@ jobs:
         with:
           fetch-depth: 0 # The compatibility tests build earlier releases.
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 26
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
