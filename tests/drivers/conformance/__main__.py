@@ -46,6 +46,8 @@ async def start_drivers(languages: list[str]) -> list[Driver]:
         for arguments in (["blocking"], ["asyncio"]) if language == "python" else ([],):
             program = str(OUT / "drivers" / language / "adapter")
             drivers.append(Driver(await Adapter.start("-".join([language, *arguments]), program, *arguments)))
+    if len(drivers) == 1:  # Its peer needs a process of its own, because an adapter has one feed for each name.
+        drivers.append(Driver(await Adapter.start(f"{drivers[0].name}-2", program)))
     for driver, peer in zip(drivers, drivers[1:] + drivers[:1]):
         driver.peer = peer
     return drivers

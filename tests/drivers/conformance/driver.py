@@ -17,7 +17,7 @@ class Driver:
         self.name = adapter.name
         # A blocking call is cancelled by Ctrl-C, which the Python driver's own tests cover.
         self.can_cancel = self.name != "python-blocking"
-        # The driver that reads this one's values and tokens: another, unless only one is selected.
+        # The driver that reads this one's values and tokens.
         self.peer = self
         self.clients = {region: Client(adapter) for region in PLACES}
         self.dub, self.fra, self.nyc = self.clients.values()
