@@ -106,13 +106,25 @@ static void add_recorded_gap(const struct log_search *search, uint8_t reason, ui
 		search->query->expired_until_us = until_us;
 }
 
+/* A person's request is also one of the proxy, whose principal begins the address. */
+static bool matches_actor(const struct access_filter *filter, const struct log_actor *actor)
+{
+	struct bytes address = actor->address;
+
+	if (principal_matches(bytes_text(filter->principal), actor->principal))
+		return true;
+	return principal_is_person(actor->principal) &&
+	       (principal_matches(bytes_text(filter->principal), principal_list_next(&address, ' ')) ||
+		       (filter->person != NULL && principal_matches(bytes_text(filter->person), actor->principal)));
+}
+
 static bool matches(const struct access_filter *filter, const struct log_record *record)
 {
 	return (!filter->by_key || record->key == filter->key) &&
 	       (!filter->by_subject || record->subject == filter->subject) &&
 	       record->time_ms >= filter->since_us / 1000 && record->time_ms <= filter->until_us / 1000 &&
 	       (filter->only == CLASS_ALL || access_class_of(record) == filter->only) &&
-	       (filter->principal == NULL || principal_matches(bytes_text(filter->principal), record->actor.principal));
+	       (filter->principal == NULL || matches_actor(filter, &record->actor));
 }
 
 static json_t *record_item(const struct log_search *search, const struct log_record *record, bool anchored)

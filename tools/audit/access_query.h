@@ -9,6 +9,7 @@ struct access_filter {
 	bool by_key, by_subject;
 	uint64_t key, subject; /* Keyed hashes. */
 	const char *principal; /* NULL: any. */
+	const char *person;    /* The user that a principal without a kind may also mean, or NULL. */
 	enum access_class only;
 	uint64_t policy;	     /* 0: all logs are searched. */
 	uint64_t since_us, until_us; /* Inclusive; 0 and UINT64_MAX if not given. */

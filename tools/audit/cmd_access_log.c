@@ -22,7 +22,7 @@ struct sources {
 
 static int parse_filter(const struct invocation *invocation, struct access_query *query)
 {
-	static char principal[PRINCIPAL_TEXT_MAX];
+	static char principal[PRINCIPAL_TEXT_MAX], person[PRINCIPAL_TEXT_MAX];
 	struct access_filter *filter = &query->filter;
 	const char *name = flag_text(invocation, "principal");
 	const char *only = flag_text(invocation, "only");
@@ -34,6 +34,8 @@ static int parse_filter(const struct invocation *invocation, struct access_query
 		return fail(invocation, "DOM-U003", "the log cannot be searched by group",
 			"name a person, as user:NAME", "--principal %s", name);
 	filter->principal = name != NULL ? principal : NULL;
+	if (name != NULL && strchr(name, ':') == NULL && principal_encode(PRINCIPAL_USER, bytes_text(name), person))
+		filter->person = person;
 	if (only != NULL)
 		filter->only = strcmp(only, "reads") == 0    ? CLASS_READS
 			       : strcmp(only, "writes") == 0 ? CLASS_WRITES

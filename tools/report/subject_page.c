@@ -2,6 +2,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/text.h"
+#include "policy/map/principal.h"
 #include "tools/cli/form.h"
 #include "tools/report/html.h"
 #include "tools/report/report.h"
@@ -71,9 +73,30 @@ static void accessed_key_cell(FILE *out, const json_t *access, const struct html
 	html_element(out, "small", field_text(access, "key_hash"));
 }
 
+/* Shows the spaces and letters that a person's principal has as %XX. */
+static void write_principal(FILE *out, const char *principal)
+{
+	char name[PRINCIPAL_TEXT_MAX] = "";
+	size_t size = 0, decoded;
+	uint8_t byte;
+
+	if (!principal_is_person(bytes_text(principal))) {
+		html_text(out, principal);
+		return;
+	}
+	for (const char *at = principal; *at != '\0' && size < sizeof(name) - 1; at++) {
+		const bool is_escape = at[0] == '%' && strnlen(at, 3) == 3 &&
+				       hex_decode(&byte, 1, bytes_of(at + 1, 2), &decoded) && byte >= ' ';
+
+		name[size++] = (char)(is_escape ? byte : *at);
+		at += is_escape ? 2 : 0;
+	}
+	html_text(out, name);
+}
+
 static void accessor_cell(FILE *out, const json_t *access, const struct html_column *column)
 {
-	html_text(out, field_text(access, column->field));
+	write_principal(out, field_text(access, column->field));
 	html_element(
 		out, "small", field_text(access, json_is_string(field_of(access, "country")) ? "country" : "place"));
 }
@@ -242,12 +265,13 @@ static void write_data(FILE *out, const json_t *document)
 
 static void write_access(FILE *out, const json_t *document)
 {
-	static const struct html_column accessors[] = { { "Application", "principal", 40, accessor_cell, NULL },
+	static const struct html_column accessors[] = { { "Application or person", "principal", 40, accessor_cell,
+								NULL },
 		{ "Reads", "reads", 10, html_cell_number, NULL }, { "Changes", "writes", 10, html_cell_number, NULL },
 		{ "Refused", "refusals", 10, html_cell_number, NULL }, { "First", "from", 15, html_cell_time, NULL },
 		{ "Last", "until", 15, html_cell_time, NULL }, { 0 } };
 	static const struct html_column accesses[] = { { "Item", "reads", 30, accessed_key_cell, NULL },
-		{ "Application", "principal", 26, accessor_cell, NULL },
+		{ "Application or person", "principal", 26, accessor_cell, NULL },
 		{ "Reads", "reads", 9, html_cell_number, NULL }, { "Changes", "writes", 10, html_cell_number, NULL },
 		{ "Refused", "refusals", 10, html_cell_number, NULL }, { "Last", "until", 15, html_cell_time, NULL },
 		{ 0 } };

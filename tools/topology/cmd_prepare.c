@@ -97,6 +97,8 @@ static bool write_node(const struct deployment *deployment, const struct provisi
 
 	deployment_subdir(deployment, "nodes", place_last(&node->place), dir);
 	snprintf(certs, sizeof(certs), "%s/certs", dir);
+	if (deployment->file.kubernetes && !prepare_kubernetes_identify_node(dir, why))
+		return false;
 	/* The settings may contain credentials. */
 	if (!provision_node(ca, certs, &node->place, why) || !prepare_keys_create(deployment, node, why) ||
 		!provision_file(dir, "domiciled.yaml", node->configuration, 0600, why))

@@ -19,16 +19,15 @@ struct region_files {
 	uint32_t region;
 	const char *name;
 	char dir[PKI_PATH_MAX];
-	char type[SECRET_TYPE_MAX]; /* The line that gives the Secrets their type, or "". */
 	FILE *out;
 	struct text *why;
 };
 
-static void begin_secret(const struct region_files *files, const char *prefix, const char *name)
+static void begin_secret(const struct region_files *files, const char *prefix, const char *name, const char *type)
 {
 	fprintf(files->out,
 		"---\napiVersion: v1\nkind: Secret\nmetadata: { name: \"%s%s\", namespace: \"%s-%s\" }\n%sdata:\n",
-		prefix, name, files->deployment->file.namespace_prefix, files->name, files->type);
+		prefix, name, files->deployment->file.namespace_prefix, files->name, type);
 }
 
 static bool exists(const char *dir, const char *name, const char *suffix)
@@ -39,30 +38,41 @@ static bool exists(const char *dir, const char *name, const char *suffix)
 	return access(path, F_OK) == 0;
 }
 
-/* Kubernetes refuses to change a Secret's type. Each prepared directory has its own, so the Secrets of another
- * directory, such as a drill's, cannot replace these keys. A directory from before 0.5.0 keeps the default type. */
-static bool choose_type(struct region_files *files)
+/* Kubernetes refuses to change a Secret's type. Each region's and node's directory has its own, so the Secrets of a
+ * drill, or of a directory that was made again, cannot replace these keys. A directory from before 0.5.0 has no `id`,
+ * and `type`, the line for the Secret, then stays empty. */
+static bool read_type(const char *dir, char type[SECRET_TYPE_MAX], struct text *why)
 {
 	char path[PKI_PATH_MAX + 8], id[17] = "";
-	bool created;
 
-	if (!exists(files->dir, "id", "") && exists(files->dir, "token", ""))
+	if (!exists(dir, "id", ""))
 		return true;
-	if (!provision_secret(files->dir, "id", &created, files->why))
-		return false;
-	snprintf(path, sizeof(path), "%s/id", files->dir);
+	snprintf(path, sizeof(path), "%s/id", dir);
 	FILE *file = fopen(path, "re");
 	const bool found = file != NULL && fscanf(file, "%16[0-9A-Za-z]", id) == 1;
 
 	if (file != NULL)
 		fclose(file);
 	if (!found) {
-		text_add(files->why, path);
-		text_add(files->why, " is unreadable or damaged; restore it from your copy of the directory");
+		text_add(why, path);
+		text_add(why, " is unreadable or damaged; restore it from your copy of the directory");
 		return false;
 	}
-	snprintf(files->type, sizeof(files->type), "type: domicile/prepared-%s\n", id);
+	snprintf(type, SECRET_TYPE_MAX, "type: domicile/prepared-%s\n", id);
 	return true;
+}
+
+/* The directory is new if it lacks the file `written_later`. */
+static bool identify_if_new(const char *dir, const char *written_later, struct text *why)
+{
+	bool created;
+
+	return exists(dir, written_later, "") || provision_secret(dir, "id", &created, why);
+}
+
+bool prepare_kubernetes_identify_node(const char *dir, struct text *why)
+{
+	return identify_if_new(dir, "domiciled.yaml", why);
 }
 
 /* Applying a Secret without one of its keys would take that key from the node, so a missing file is an error. */
@@ -93,11 +103,12 @@ static bool add_node_secret(const struct region_files *files, const struct clust
 {
 	static const char *const names[] = { "domiciled.yaml", "certs/node.crt", "certs/node.key", "certs/cas.pem" };
 	const size_t prefix_size = strlen("file:" CLUSTER_POD_DIR "/");
-	char dir[PKI_PATH_MAX];
-	bool ok = true;
+	char dir[PKI_PATH_MAX], type[SECRET_TYPE_MAX] = "";
 
 	deployment_subdir(files->deployment, "nodes", place_last(&node->place), dir);
-	begin_secret(files, "domicile-node-", place_last(&node->place));
+	bool ok = read_type(dir, type, files->why);
+
+	begin_secret(files, "domicile-node-", place_last(&node->place), type);
 	for (size_t i = 0; i < sizeof(names) / sizeof(names[0]) && ok; i++)
 		ok = add_file(files, dir, names[i]);
 	/* That includes a generated key which is now listed as a previous one. */
@@ -121,10 +132,13 @@ static bool add_node_secret(const struct region_files *files, const struct clust
 static bool write_secrets(const struct region_files *files)
 {
 	const struct cluster_file *file = &files->deployment->file;
+	char type[SECRET_TYPE_MAX] = "";
 
+	if (!read_type(files->dir, type, files->why))
+		return false;
 	fprintf(files->out, "apiVersion: v1\nkind: Namespace\nmetadata: { name: \"%s-%s\" }\n", file->namespace_prefix,
 		files->name);
-	begin_secret(files, "", "http");
+	begin_secret(files, "", "http", type);
 	bool ok = add_file(files, files->dir, "token");
 
 	for (uint32_t i = 0; i < file->node_count && ok; i++)
@@ -198,7 +212,8 @@ bool prepare_kubernetes(const struct deployment *deployment, uint32_t region, st
 	for (uint32_t i = 0; i < deployment->file.node_count; i++)
 		has_nodes |= deployment->file.nodes[i].region == region;
 	deployment_subdir(deployment, "kubernetes", files.name, files.dir);
-	return !has_nodes || (choose_type(&files) && deployment_create_secret(deployment, files.dir, "token", why) &&
+	return !has_nodes || (identify_if_new(files.dir, "token", why) &&
+				     deployment_create_secret(deployment, files.dir, "token", why) &&
 				     write_file(&files, "values.yaml", write_values) &&
 				     write_file(&files, "secrets.yaml", write_secrets));
 }

@@ -7,6 +7,8 @@
 
 #include "tools/topology/deployment.h"
 
+/* Call it before anything is written to the node's directory. */
+bool prepare_kubernetes_identify_node(const char *dir, struct text *why) MUST;
 /* Call it once the directories of the region's nodes are written. A region without nodes gets no files. */
 bool prepare_kubernetes(const struct deployment *deployment, uint32_t region, struct text *why) MUST;
 
