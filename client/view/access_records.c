@@ -4,8 +4,12 @@
 #include <assert.h>
 #include <inttypes.h>
 
+#include "base/text.h"
 #include "client/view/json.h"
 #include "policy/access_log/block.h"
+
+enum { ACTOR_TEXT_MAX = 8 * PRINCIPAL_TEXT_MAX }; /* A field of a record, or the names of a person's groups. */
+static_assert((int)ACTOR_TEXT_MAX >= (int)LOG_RECORD_MAX, "each field fits");
 
 static const struct {
 	const char *name, *text;
@@ -47,8 +51,9 @@ json_t *access_log_policy(const struct cluster_map *map, uint64_t id)
 /* The text comes from a file that may have been altered, and goes to a terminal. */
 json_t *access_actor_text(struct bytes text)
 {
-	char copy[LOG_RECORD_MAX];
+	char copy[ACTOR_TEXT_MAX];
 
+	assert(text.size <= sizeof(copy));
 	for (size_t i = 0; i < text.size; i++) {
 		const char letter = ((const char *)text.data)[i];
 
@@ -59,14 +64,37 @@ json_t *access_actor_text(struct bytes text)
 	return text.size == 0 ? json_null() : json_stringn(copy, text.size);
 }
 
+/* Replaces each tag by its group's name, if the table still has that. */
+static json_t *group_names(const struct access_table *table, struct bytes groups)
+{
+	const size_t prefix = strlen(PRINCIPAL_GROUP_PREFIX);
+	char names[ACTOR_TEXT_MAX];
+	struct text text;
+
+	text_init(&text, names, sizeof(names));
+	while (groups.size > 0) {
+		struct bytes group = principal_list_next(&groups, ',');
+		const struct access_entry *entry = access_table_find_group(table, group);
+
+		if (entry != NULL) {
+			const struct bytes name = access_table_principal(table, entry).name;
+
+			group = bytes_of((const char *)name.data + prefix, name.size - prefix);
+		}
+		text_add(&text, text.size > 0 ? "," : "");
+		text_add_bytes(&text, group);
+	}
+	return access_actor_text(bytes_text(names));
+}
+
 /* A person's address starts with the proxy's principal; see server/http/proxy.h. */
-static void set_actor(json_t *item, const struct log_actor *actor)
+static void set_actor(json_t *item, const struct access_table *table, const struct log_actor *actor)
 {
 	struct bytes address = actor->address;
 
 	set(item, "principal", access_actor_text(principal_without_groups(actor->principal)));
 	if (principal_is_person(actor->principal)) {
-		set(item, "groups", access_actor_text(principal_groups(actor->principal)));
+		set(item, "groups", group_names(table, principal_groups(actor->principal)));
 		set(item, "proxy", access_actor_text(principal_list_next(&address, ' ')));
 	}
 	set(item, "place", access_actor_text(actor->place));
@@ -83,7 +111,7 @@ json_t *access_record_item(
 	set(item, "time", json_time_us(record->time_ms * 1000));
 	set(item, "action", json_string(log_action_name(record->action)));
 	set(item, "outcome", json_string(log_outcome_name(record->outcome)));
-	set_actor(item, &record->actor);
+	set_actor(item, &map->access, &record->actor);
 	set(item, "policy", access_log_policy(map, policy));
 	set(item, "key_hash", json_sprintf("%016" PRIx64, record->key));
 	set(item, "subject_hash", record->subject == 0 ? json_null() : json_sprintf("%016" PRIx64, record->subject));

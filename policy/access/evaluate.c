@@ -3,25 +3,21 @@
 
 #include "policy/map/access_sort_keys.h"
 
-static void add_record(struct access_caller *caller, struct bytes name)
+static void add_entry(struct access_caller *caller, const struct access_entry *entry)
 {
-	const struct access_entry *entry = access_table_find(caller->table, name);
-
 	if (entry != NULL && caller->count < CALLER_ENTRIES)
 		caller->entries[caller->count++] = entry;
 }
 
+static void add_record(struct access_caller *caller, struct bytes name)
+{
+	add_entry(caller, access_table_find(caller->table, name));
+}
+
 static void add_groups(struct access_caller *caller, struct bytes groups)
 {
-	char name[PRINCIPAL_TEXT_MAX];
-	struct text text;
-
-	while (groups.size > 0) {
-		text_init(&text, name, sizeof(name));
-		text_add(&text, PRINCIPAL_GROUP_PREFIX);
-		text_add_bytes(&text, principal_list_next(&groups, ','));
-		add_record(caller, bytes_of(name, text.size));
-	}
+	while (groups.size > 0)
+		add_entry(caller, access_table_find_group(caller->table, principal_list_next(&groups, ',')));
 }
 
 struct access_caller access_caller_of(const struct access_table *table, struct bytes principal)

@@ -2,11 +2,13 @@
 #include "policy/map/access_table.h"
 
 #include "base/hash.h"
+#include "base/text.h"
 #include "policy/map/access_sort_keys.h"
 
 enum {
 	RECORD_SIZE_MIN = 20, /* The fixed fields and the shortest name. */
 	GRANT_SIZE_MIN = 3,
+	GROUP_HASH_SIZE = 6, /* The low bytes of a name's hash, which are enough to search `by_name`. */
 };
 
 /* --- records ------------------------------------------------------------------------------------------------- */
@@ -238,6 +240,57 @@ const struct access_entry *access_table_find(const struct access_table *table, s
 			return &table->entries[at];
 	}
 	return NULL;
+}
+
+void access_group_tag(struct bytes name, char tag[GROUP_TAG_SIZE + 1])
+{
+	const uint64_t hash = hash64(name);
+	uint8_t low[GROUP_HASH_SIZE];
+
+	for (unsigned i = 0; i < sizeof(low); i++)
+		low[i] = (uint8_t)(hash >> 8 * i);
+	tag[0] = '@';
+	base64_encode(tag + 1, GROUP_TAG_SIZE, bytes_of(low, sizeof(low)));
+}
+
+static const struct access_entry *find_tagged_group(const struct access_table *table, struct bytes tag)
+{
+	const struct access_entry *found = NULL;
+	char other[GROUP_TAG_SIZE + 1];
+	uint8_t low[GROUP_HASH_SIZE];
+	uint64_t hash = 0;
+	size_t size;
+
+	if (!base64_decode(low, sizeof(low), bytes_of((const char *)tag.data + 1, tag.size - 1), &size))
+		return NULL;
+	for (size_t i = 0; i < size; i++)
+		hash |= (uint64_t)low[i] << 8 * i;
+	HASH_INDEX_EACH(at, &table->by_name, hash)
+	{
+		const struct bytes name = name_of(table, &table->entries[at]);
+
+		access_group_tag(name, other);
+		if (!bytes_equal(bytes_text(other), tag) ||
+			!bytes_starts_with(name, bytes_text(PRINCIPAL_GROUP_PREFIX)))
+			continue;
+		if (found != NULL)
+			return NULL;
+		found = &table->entries[at];
+	}
+	return found;
+}
+
+const struct access_entry *access_table_find_group(const struct access_table *table, struct bytes listed)
+{
+	char name[PRINCIPAL_TEXT_MAX];
+	struct text text;
+
+	if (bytes_starts_with(listed, bytes_text("@"))) /* No group's name begins so. */
+		return find_tagged_group(table, listed);
+	text_init(&text, name, sizeof(name));
+	text_add(&text, PRINCIPAL_GROUP_PREFIX);
+	text_add_bytes(&text, listed);
+	return access_table_find(table, bytes_of(name, text.size));
 }
 
 struct access_principal access_table_principal(const struct access_table *table, const struct access_entry *entry)

@@ -99,6 +99,11 @@ void access_table_hide_level_5(struct access_table *table);
 
 /* NULL if the table has no such principal. */
 const struct access_entry *access_table_find(const struct access_table *table, struct bytes name);
+/* A short form of a group's name, for a person whose groups do not fit in a principal: "@" and 48 bits of its hash. */
+enum { GROUP_TAG_SIZE = 9 };
+void access_group_tag(struct bytes name, char tag[GROUP_TAG_SIZE + 1]);
+/* Takes a member of principal_groups(). NULL if the table has no such group, or several with that tag. */
+const struct access_entry *access_table_find_group(const struct access_table *table, struct bytes listed);
 struct access_principal access_table_principal(const struct access_table *table, const struct access_entry *entry);
 /* The bytes of `count` records, starting at position `first`. */
 struct bytes access_table_slice(const struct access_table *table, uint32_t first, uint32_t count);

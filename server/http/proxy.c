@@ -88,10 +88,11 @@ static bool find_groups(struct bytes list, struct bytes region, struct access_ca
 }
 
 /* False: they do not fit. */
-static bool write_principal(const char *user, const struct access_caller *groups, char principal[PRINCIPAL_TEXT_MAX])
+static bool write_principal(
+	const char *user, const struct access_caller *groups, bool as_tags, char principal[PRINCIPAL_TEXT_MAX])
 {
 	const size_t prefix = strlen(PRINCIPAL_GROUP_PREFIX);
-	char whole[PRINCIPAL_TEXT_MAX + 1];
+	char whole[PRINCIPAL_TEXT_MAX + 1], tag[GROUP_TAG_SIZE + 1];
 	struct text text;
 
 	text_init(&text, whole, sizeof(whole));
@@ -100,7 +101,12 @@ static bool write_principal(const char *user, const struct access_caller *groups
 		const struct bytes name = access_table_principal(groups->table, groups->entries[i]).name;
 
 		text_add(&text, i == 0 ? " (" : ",");
-		text_add_bytes(&text, bytes_of((const char *)name.data + prefix, name.size - prefix));
+		if (as_tags && name.size - prefix > GROUP_TAG_SIZE) {
+			access_group_tag(name, tag);
+			text_add(&text, tag);
+		} else {
+			text_add_bytes(&text, bytes_of((const char *)name.data + prefix, name.size - prefix));
+		}
 	}
 	text_add(&text, groups->count > 0 ? ")" : "");
 	if (text.size >= PRINCIPAL_TEXT_MAX)
@@ -140,10 +146,10 @@ unsigned proxy_read_person(const struct access_table *table, const struct http_r
 	*why = PROXY_USER_FIELD " must have 1 to 100 bytes; a space, % or byte outside ASCII counts as 3";
 	if (!principal_encode(PRINCIPAL_USER, name, user))
 		return 400;
-	*why = "the person is in too many groups that have rights: the limit is 8, and 127 bytes with the person's "
-	       "name";
+	*why = "the person is in too many groups that have rights: the limit is 8, and lower for a name above 48 bytes";
 	if (!find_groups(list, principal_region(bytes_text(proxy->principal)), &groups) ||
-		!write_principal(user, &groups, person->principal))
+		!(write_principal(user, &groups, false, person->principal) ||
+			write_principal(user, &groups, true, person->principal)))
 		return 403;
 	write_origin(proxy, person->origin);
 	return 0;

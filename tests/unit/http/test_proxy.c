@@ -82,6 +82,24 @@ static void fields_become_one_principal(void **state)
 	assert_string_equal(person.origin, proxy.principal);
 }
 
+static void long_groups_become_tags(void **state)
+{
+	const char *const names[] = { "group:" FIFTY, "group:Domain%20Users", "group:ops" };
+	char tag[GROUP_TAG_SIZE + 1];
+
+	(void)state;
+	assert_int_equal(read_person(USER(FIFTY TEN TEN) GROUPS(FIFTY ",Domain Users,ops")), 0);
+	assert_null(strstr(person.principal, "Domain"));
+	const struct access_caller caller = access_caller_of(&fixture.table, bytes_text(person.principal));
+
+	assert_int_equal(caller.count, 3);
+	for (unsigned i = 0; i < caller.count; i++)
+		assert_ptr_equal(caller.entries[i], access_table_find(&fixture.table, bytes_text(names[i])));
+	access_group_tag(bytes_text("group:removed"), tag);
+	assert_null(access_table_find_group(&fixture.table, bytes_text(tag)));
+	assert_null(access_table_find_group(&fixture.table, bytes_text("@")));
+}
+
 static void doubtful_fields_are_refused(void **state)
 {
 	static const struct {
@@ -100,7 +118,7 @@ static void doubtful_fields_are_refused(void **state)
 		{ USER("kim") GROUPS("ops,\xff"), 400 },
 		{ USER(FIFTY FIFTY "x"), 400 },
 		{ USER("kim") GROUPS("a,b,c,d,e,f,g,ops"), 403 },
-		{ USER(FIFTY TEN TEN "12345678") GROUPS(FIFTY), 403 },
+		{ USER(FIFTY FIFTY) GROUPS(FIFTY ",Domain Users,ops,a"), 403 },
 	};
 
 	(void)state;
@@ -166,6 +184,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(fields_become_one_principal, set_up, tear_down),
+		cmocka_unit_test_setup_teardown(long_groups_become_tags, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(doubtful_fields_are_refused, set_up, tear_down),
 		cmocka_unit_test_setup_teardown(the_rights_of_groups_add_up, set_up, tear_down),
 		cmocka_unit_test(the_table_takes_only_records_that_can_match),
