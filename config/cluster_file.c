@@ -141,6 +141,21 @@ static bool read_address(struct parser *parser, uint32_t index)
 	return true;
 }
 
+/* A drill's nodes would otherwise dial the production that its file was copied from. */
+static bool check_namespace(struct parser *parser, uint32_t index)
+{
+	const struct cluster_file *file = parser->file;
+	const char *address = file->nodes[index].address;
+	char own[2 * CLUSTER_NAME_MAX + PLACE_TEXT_MAX];
+
+	snprintf(own, sizeof(own), "-0.domicile.%s-%s.", file->namespace_prefix,
+		file->topology.regions[file->nodes[index].region].name);
+	return parser->top[TOP_KUBERNETES]->kind != YAML_MAP || strstr(address, "-0.domicile.") == NULL ||
+	       strstr(address, own) != NULL ||
+	       schema_mistake(&parser->reader, parser->nodes[index][NODE_ADDRESS], "an address in the node's namespace",
+		       "the namespace must begin with namespace_prefix");
+}
+
 /* The chart in deploy/kubernetes names the pod and its namespace. */
 static bool read_pod(struct parser *parser, const struct yaml_node *entry, uint32_t index)
 {
@@ -154,7 +169,7 @@ static bool read_pod(struct parser *parser, const struct yaml_node *entry, uint3
 		return schema_mistake(
 			&parser->reader, entry->key, "a name for a node on Kubernetes", "use at most 38 bytes");
 	if (fields[NODE_ADDRESS] != NULL)
-		return read_address(parser, index);
+		return read_address(parser, index) && check_namespace(parser, index);
 	fields[NODE_ADDRESS] = entry->key; /* Errors about the address point here. */
 	const int size = snprintf(node->address, sizeof(node->address),
 		"domicile-node-%s-0.domicile.%s-%s.svc.cluster.local" CONFIG_DEFAULT_PORT, entry->key->text,

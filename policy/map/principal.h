@@ -63,7 +63,7 @@ bool principal_encode(enum principal_kind kind, struct bytes name, char principa
 bool principal_is_person(struct bytes caller);
 /* The principal of a request's caller, without a person's groups. */
 struct bytes principal_without_groups(struct bytes caller);
-/* A person's groups, separated by commas and without PRINCIPAL_GROUP_PREFIX; empty for every other caller. */
+/* A person's groups, separated by commas and each a tag or a name without its prefix; empty for other callers. */
 struct bytes principal_groups(struct bytes caller);
 /* Removes the text up to the first separator from `list`, and returns it without the separator. */
 struct bytes principal_list_next(struct bytes *list, char separator);

@@ -101,12 +101,12 @@ static bool write_principal(
 		const struct bytes name = access_table_principal(groups->table, groups->entries[i]).name;
 
 		text_add(&text, i == 0 ? " (" : ",");
-		if (as_tags && name.size - prefix > GROUP_TAG_SIZE) {
-			access_group_tag(name, tag);
+		access_group_tag(name, tag);
+		if (as_tags && name.size - prefix > GROUP_TAG_SIZE &&
+			access_table_find_group(groups->table, bytes_text(tag)) == groups->entries[i])
 			text_add(&text, tag);
-		} else {
+		else
 			text_add_bytes(&text, bytes_of((const char *)name.data + prefix, name.size - prefix));
-		}
 	}
 	text_add(&text, groups->count > 0 ? ")" : "");
 	if (text.size >= PRINCIPAL_TEXT_MAX)

@@ -29,7 +29,8 @@ static int parse_filter(const struct invocation *invocation, struct access_query
 	const char *why;
 
 	if (name != NULL && !principal_parse(name, PRINCIPAL_CLIENT, principal, &why))
-		return fail(invocation, "DOM-U003", "invalid principal", why, "--principal %s", name);
+		return fail(invocation, "DOM-U003", "invalid principal", why, "--principal %s%s", name,
+			strchr(name, ':') == NULL ? "; a person is user:NAME" : "");
 	if (name != NULL && principal_kind_of(bytes_text(principal), NULL) == PRINCIPAL_GROUP)
 		return fail(invocation, "DOM-U003", "the log cannot be searched by group",
 			"name a person, as user:NAME", "--principal %s", name);

@@ -55,7 +55,7 @@ static json_t *actor_row(const struct log_actor *actor)
 {
 	json_t *row = json_object(), *place = access_actor_text(actor->place);
 
-	set(row, "principal", access_actor_text(actor->principal));
+	set(row, "principal", access_actor_text(principal_without_groups(actor->principal)));
 	set_place(row, json_is_string(place) ? json_string_value(place) : "");
 	json_decref(place);
 	return row;

@@ -65,9 +65,14 @@ static bool read_type(const char *dir, char type[SECRET_TYPE_MAX], struct text *
 /* The directory is new if it lacks the file `written_later`. */
 static bool identify_if_new(const char *dir, const char *written_later, struct text *why)
 {
+	char path[PKI_PATH_MAX + 8];
 	bool created;
 
-	return exists(dir, written_later, "") || provision_secret(dir, "id", &created, why);
+	if (exists(dir, written_later, ""))
+		return true;
+	snprintf(path, sizeof(path), "%s/id", dir);
+	(void)unlink(path); /* What remains of an earlier directory does not vouch for new keys. */
+	return provision_secret(dir, "id", &created, why);
 }
 
 bool prepare_kubernetes_identify_node(const char *dir, struct text *why)

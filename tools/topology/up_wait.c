@@ -13,6 +13,7 @@
 
 enum { STATUS_TIMEOUT_MS = 3000 };
 enum { FAULT_GRACE_MS = 5000 }; /* A node that is still faulty after this long is not merely restarting. */
+enum { DNS_GRACE_MS = 45000 };	/* A cache may go on denying a new node's name; on Kubernetes for 30 s. */
 
 static void pause_for(struct up *up, const char *reason)
 {
@@ -152,8 +153,13 @@ static void check_settled(struct up *up)
 
 static bool has_waited_enough(const struct up *up)
 {
+	uint64_t grace_ms = FAULT_GRACE_MS;
+
+	for (uint32_t i = 0; i < up->statuses.count; i++)
+		if (up->statuses.at[i].unresolved)
+			grace_ms = DNS_GRACE_MS;
 	return wait_expired(&up->wait) ||
-	       (up->faulty_since_ns != 0 && clock_boot_ns() - up->faulty_since_ns >= FAULT_GRACE_MS * MS_NS);
+	       (up->faulty_since_ns != 0 && clock_boot_ns() - up->faulty_since_ns >= grace_ms * MS_NS);
 }
 
 int up_wait_until_settled(struct up *up)

@@ -379,6 +379,11 @@ static void derives_the_addresses_of_pods(void **state)
 	cluster_file_free(&file);
 	assert_false(parse(HEAD " n1: { region: ie, zone: a }\nkubernetes: { namespace_prefix: a.b }\n"));
 	assert_false(parse(HEAD " n1: { region: ie, zone: a }\nkubernetes: {}\n"));
+	assert_false(parse(HEAD " n1: { region: ie, zone: a, address: n1-0.domicile.domicile-ie.svc.bank }\n"
+				"kubernetes: { namespace_prefix: drill }\n"));
+	assert_true(parse(HEAD " n1: { region: ie, zone: a, address: n1-0.domicile.drill-ie.svc.bank }\n"
+			       "kubernetes: { namespace_prefix: drill }\n"));
+	cluster_file_free(&file);
 	assert_false(parse(HEAD " n1: { region: ie, zone: a, count: 2 }\nkubernetes: true\n"));
 	assert_false(parse(HEAD " n1: { region: ie, zone: a }\n"));
 }
