@@ -21,6 +21,8 @@ join: []
 ipv6: false
 # The HTTP port has TLS. With `nodes`, `cluster prepare` sets this from the setting http.tls.
 httpTls: false
+# Refuse an upgrade that omits a node whose StatefulSet exists. Helm would delete its pod, whatever the disruption budget says.
+protectNodes: false
 # The Vault role of the pods' service account. With it, Vault's Agent injector supplies the token for `vault:` keys.
 vaultRole: ""
 # Value of the machines' topology.kubernetes.io/region label. Defaults to the last component of `place`.

@@ -5,6 +5,17 @@
     {{- fail (printf "nodeSelector: the chart sets %s from place, regionLabel and zones" $label) }}
   {{- end }}
 {{- end }}
+{{- if .Values.protectNodes }}
+  {{- $listed := list }}
+  {{- range (include "domicile.sets" . | fromYaml).sets }}
+    {{- $listed = append $listed (printf "domicile-%s" .name) }}
+  {{- end }}
+  {{- range (lookup "apps/v1" "StatefulSet" .Release.Namespace "").items }}
+    {{- if and (hasPrefix "domicile-node-" .metadata.name) (not (has .metadata.name $listed)) }}
+      {{- fail (printf "%s exists but is not listed; list its node again or, if that is removed or lost, delete this StatefulSet" .metadata.name) }}
+    {{- end }}
+  {{- end }}
+{{- end }}
 {{- $scheme := ternary ", scheme: HTTPS" "" (.Values.httpTls | default false) }}
 {{- $annotations := deepCopy (.Values.podAnnotations | default dict) }}
 {{- with .Values.vaultRole }}
