@@ -61,7 +61,18 @@ static CURLcode perform_with(const struct curl_dial *dial, char *entry)
 	return code;
 }
 
-static CURLcode perform_at(const struct curl_dial *dial, const char *address, const struct resolve_answer *answer)
+/* `arg` gets the address. */
+static curl_socket_t open_socket(void *arg, curlsocktype purpose, struct curl_sockaddr *address)
+{
+	(void)purpose;
+	if (address->addrlen <= sizeof(union socket_address))
+		memcpy(arg, &address->addr, address->addrlen);
+	return socket(address->family, address->socktype | SOCK_CLOEXEC, address->protocol);
+}
+
+/* Sets *last to the last address that libcurl has dialled, if it has dialled any. */
+static CURLcode perform_at(const struct curl_dial *dial, const char *address, const struct resolve_answer *answer,
+	union socket_address *last)
 {
 	char entry[ADDRESS_SIZE + (RESOLVE_ADDRESSES_MAX + 1) * SOCKET_ADDRESS_TEXT_SIZE];
 	char host[SOCKET_ADDRESS_TEXT_SIZE];
@@ -75,18 +86,28 @@ static CURLcode perform_at(const struct curl_dial *dial, const char *address, co
 		text_add(&text, i == 0 ? ":" : ",");
 		text_add(&text, host);
 	}
-	return perform_with(dial, entry);
+	curl_easy_setopt(dial->curl, CURLOPT_OPENSOCKETFUNCTION, open_socket);
+	curl_easy_setopt(dial->curl, CURLOPT_OPENSOCKETDATA, last);
+	const CURLcode code = perform_with(dial, entry);
+
+	curl_easy_setopt(dial->curl, CURLOPT_OPENSOCKETFUNCTION, NULL);
+	return code;
 }
 
-/* The position of the address to which TCP connected, or answer->count if there is none. */
-static unsigned connected_index(CURL *curl, const struct resolve_answer *answer)
+/* The position of the address to which TCP connected, or answer->count if there is none. libcurl 8 names it only once
+ * the handshake has succeeded, so there the last one that was dialled stands in. */
+static unsigned connected_index(
+	CURL *curl, CURLcode code, const struct resolve_answer *answer, const union socket_address *last)
 {
 	char wanted[SOCKET_ADDRESS_TEXT_SIZE], text[SOCKET_ADDRESS_TEXT_SIZE];
 	char *ip = NULL;
 
-	if (curl_easy_getinfo(curl, CURLINFO_PRIMARY_IP, &ip) != CURLE_OK || !ip)
+	if (curl_easy_getinfo(curl, CURLINFO_PRIMARY_IP, &ip) == CURLE_OK && ip && ip[0] != '\0')
+		snprintf(wanted, sizeof(wanted), strchr(ip, ':') ? "[%s]:" : "%s:", ip);
+	else if (LIBCURL_VERSION_MAJOR >= 8 && code != CURLE_COULDNT_CONNECT && last->any.sa_family != AF_UNSPEC)
+		socket_address_format(last, wanted);
+	else
 		return answer->count;
-	snprintf(wanted, sizeof(wanted), strchr(ip, ':') ? "[%s]:" : "%s:", ip);
 	for (unsigned i = 0; i < answer->count; i++) {
 		socket_address_format(&answer->addresses[i], text);
 		if (strncmp(text, wanted, strlen(wanted)) == 0)
@@ -108,8 +129,9 @@ static bool failed_before_request(CURL *curl, CURLcode code)
 static CURLcode try_addresses(const struct curl_dial *dial, const char *address, struct resolve_answer *answer)
 {
 	for (;;) {
-		const CURLcode code = perform_at(dial, address, answer);
-		const unsigned index = connected_index(dial->curl, answer);
+		union socket_address last = {};
+		const CURLcode code = perform_at(dial, address, answer, &last);
+		const unsigned index = connected_index(dial->curl, code, answer, &last);
 
 		if (index == answer->count)
 			return code;

@@ -372,6 +372,13 @@ int open64(const char *path, int flags, ...);
 OPEN_DOOR(open)
 OPEN_DOOR(open64)
 
+/* With _FORTIFY_SOURCE, a call without a mode may go here instead. */
+int __open_2(const char *path, int flags);
+int __open_2(const char *path, int flags)
+{
+	return open_noted(path, flags, 0);
+}
+
 int openat(int dir, const char *path, int flags, ...)
 {
 	va_list list;

@@ -67,6 +67,7 @@ static CURLcode get(const char *origin, uint32_t lookup_timeout_ms)
 	snprintf(url, sizeof(url), "%s:%u/", origin, hosts.port);
 	curl_easy_setopt(curl, CURLOPT_URL, url);
 	curl_easy_setopt(curl, CURLOPT_PROXY, "");
+	curl_easy_setopt(curl, CURLOPT_CAINFO, NULL); /* The machine may lack the default bundle. */
 	curl_easy_setopt(curl, CURLOPT_NOSIGNAL, 1L);
 	curl_easy_setopt(curl, CURLOPT_ERRORBUFFER, failure);
 	return curl_dial_perform(&(struct curl_dial){ .curl = curl,
