@@ -62,22 +62,24 @@ static bool read_type(const char *dir, char type[SECRET_TYPE_MAX], struct text *
 	return true;
 }
 
-/* The directory is new if it lacks the file `written_later`. */
-static bool identify_if_new(const char *dir, const char *written_later, struct text *why)
+/* A region keeps its `id` when its token is deleted to make a new one. */
+static bool identify_region(const char *dir, struct text *why)
 {
-	char path[PKI_PATH_MAX + 8];
 	bool created;
 
-	if (exists(dir, written_later, ""))
-		return true;
-	snprintf(path, sizeof(path), "%s/id", dir);
-	(void)unlink(path); /* What remains of an earlier directory does not vouch for new keys. */
-	return provision_secret(dir, "id", &created, why);
+	return exists(dir, "token", "") || provision_secret(dir, "id", &created, why);
 }
 
 bool prepare_kubernetes_identify_node(const char *dir, struct text *why)
 {
-	return identify_if_new(dir, "domiciled.yaml", why);
+	char path[PKI_PATH_MAX + 8];
+	bool created;
+
+	if (exists(dir, "domiciled.yaml", ""))
+		return true;
+	snprintf(path, sizeof(path), "%s/id", dir);
+	(void)unlink(path); /* Without the configuration, missing keys are generated again. */
+	return provision_secret(dir, "id", &created, why);
 }
 
 /* Applying a Secret without one of its keys would take that key from the node, so a missing file is an error. */
@@ -217,8 +219,8 @@ bool prepare_kubernetes(const struct deployment *deployment, uint32_t region, st
 	for (uint32_t i = 0; i < deployment->file.node_count; i++)
 		has_nodes |= deployment->file.nodes[i].region == region;
 	deployment_subdir(deployment, "kubernetes", files.name, files.dir);
-	return !has_nodes || (identify_if_new(files.dir, "token", why) &&
-				     deployment_create_secret(deployment, files.dir, "token", why) &&
-				     write_file(&files, "values.yaml", write_values) &&
-				     write_file(&files, "secrets.yaml", write_secrets));
+	return !has_nodes ||
+	       (identify_region(files.dir, why) && deployment_create_secret(deployment, files.dir, "token", why) &&
+		       write_file(&files, "values.yaml", write_values) &&
+		       write_file(&files, "secrets.yaml", write_secrets));
 }
