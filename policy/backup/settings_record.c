@@ -93,6 +93,7 @@ uint64_t settings_digest(const struct cluster_map *map)
 
 		pack_u64(&packer, target->id);
 		pack_raw(&packer, target->fingerprint, sizeof(target->fingerprint));
+		pack_u8(&packer, target->archive);
 		pack_u32(&packer, target->schedule.every_s);
 		pack_u32(&packer, target->schedule.full_every_s);
 		pack_u32(&packer, target->schedule.keep_s);

@@ -12,11 +12,16 @@
 #include "storage/backup/exclusion_index.h"
 #include "storage/backup/exclusion_reader.h"
 #include "storage/backup/holders.h"
+#include "storage/backup/rules.h"
+#include "storage/backup/settings.h"
 
 /* A subject's exclusion is dated when its erasure begins, so a scan that begins this soon after may still meet keys. */
 enum { MARGIN_DIVISOR = 8, MARGIN_MAX_S = 3600 };
 /* An idle cluster writes a watermark every 10 minutes, so a shorter silence does not show that an ancestor is gone. */
 enum { SILENCE_DIVISOR = 2, SILENCE_MAX_S = 20 * 60 };
+/* Without an archive it writes only during backups, and one of those may start late or fail. */
+enum { MISSED_BACKUPS = 2 };
+#define NO_INTERVAL UINT32_MAX
 
 #define NOTE(deadline, ...)                                                                                            \
 	((deadline)->problem.text[0] == '\0' ? (void)backup_fail(&(deadline)->problem, STATUS_CONFLICT, __VA_ARGS__)   \
@@ -94,18 +99,72 @@ static enum status find_later_object(void *restored_us, const struct backup_entr
 	return entry->modified_us > *(const uint64_t *)restored_us ? STATUS_END : STATUS_OK;
 }
 
-static enum status find_live_ancestors(
-	struct backup_store *store, struct backup_deadline *deadline, struct backup_error *error)
+static bool has_backups(const struct backup_listing *listing, const struct ancestor *ancestor)
+{
+	for (size_t i = 0; i < listing->count; i++)
+		if (memcmp(listing->manifests[i].cluster, ancestor->cluster, BACKUP_CLUSTER_SIZE) == 0)
+			return true;
+	return false;
+}
+
+static bool is_archiving(const struct backup_state *state, const struct backup_target *target)
+{
+	for (const struct backup_stream *at = state->streams; at < state->streams + state->stream_count; at++)
+		if (at->target == target->id && at->id != 0)
+			return target->archive;
+	return false;
+}
+
+/* Copies of a target have its key too, so the longest interval among them counts. */
+static uint32_t backup_interval_of(const struct backup_state *state, const struct backup_key *catalog)
+{
+	uint32_t longest_s = 0;
+	bool found = false;
+
+	for (const struct backup_target *at = state->targets; at < state->targets + state->target_count; at++) {
+		if (at->read_only || !backup_key_find(catalog, at->fingerprint, NULL))
+			continue;
+		found = true;
+		if (is_archiving(state, at))
+			continue;
+		if (at->schedule.every_s == 0)
+			return NO_INTERVAL;
+		longest_s = at->schedule.every_s > longest_s ? at->schedule.every_s : longest_s;
+	}
+	return found ? longest_s : NO_INTERVAL;
+}
+
+/* Reads the ancestor's newest settings. Unusable ones give NO_INTERVAL, and do not fail the prune. */
+static enum status load_backup_interval(struct backup_store *store, const struct backup_key *catalog,
+	const struct ancestor *ancestor, uint32_t *interval_s, struct backup_error *error)
+{
+	struct settings_record record;
+	struct cluster_map *map = NULL;
+	struct buffer *encoded;
+	enum status status = backup_settings_get(store, catalog, ancestor->cluster, &encoded, error);
+
+	if (status == STATUS_OK && settings_record_decode(buffer_bytes(encoded), &record) && record.map.size > 0)
+		status = backup_rules_decode(record.map, &map, error);
+	*interval_s = map != NULL ? backup_interval_of(&map->backup, catalog) : NO_INTERVAL;
+	backup_rules_free(map);
+	buffer_unref(encoded);
+	return status == STATUS_CORRUPT || status == STATUS_UNSUPPORTED ? STATUS_OK : status;
+}
+
+static enum status find_live_ancestors(struct backup_store *store, const struct backup_key *catalog,
+	const struct backup_listing *listing, struct backup_deadline *deadline, struct backup_error *error)
 {
 	for (uint32_t i = 0; i < deadline->lineage.count; i++) {
 		struct ancestor *ancestor = &deadline->lineage.at[i];
 		const struct backup_name prefixes[] = { backup_prefix_rules(ancestor->cluster),
-			backup_prefix_data(ancestor->cluster) };
+			backup_settings_prefix(ancestor->cluster), backup_prefix_data(ancestor->cluster) };
 		enum status status = STATUS_OK;
 
 		for (size_t j = 0; status == STATUS_OK && j < sizeof(prefixes) / sizeof(prefixes[0]); j++)
 			status = backup_store_list(
 				store, prefixes[j].text, find_later_object, &ancestor->restored_us, error);
+		if (status == STATUS_OK && has_backups(listing, ancestor))
+			status = load_backup_interval(store, catalog, ancestor, &deadline->backup_interval_s[i], error);
 		if (status != STATUS_OK && status != STATUS_END)
 			return status;
 		deadline->is_alive[i] = status == STATUS_END;
@@ -113,13 +172,19 @@ static enum status find_live_ancestors(
 	return STATUS_OK;
 }
 
+static uint64_t backup_interval_s(const struct backup_deadline *deadline, const struct ancestor *ancestor)
+{
+	return deadline->backup_interval_s[ancestor - deadline->lineage.at];
+}
+
 /* Whether the restore is so recent that the ancestor may be running without having written since. */
 static bool may_be_idle(const struct backup_prune *request, const struct ancestor *ancestor)
 {
 	const uint64_t share_s = request->deadline->within_s / SILENCE_DIVISOR;
+	const uint64_t silence_s = (share_s < SILENCE_MAX_S ? share_s : SILENCE_MAX_S) +
+				   MISSED_BACKUPS * backup_interval_s(request->deadline, ancestor);
 
-	return request->now_us <
-	       ancestor->restored_us + (share_s < SILENCE_MAX_S ? share_s : SILENCE_MAX_S) * SECOND_US;
+	return request->now_us < ancestor->restored_us + silence_s * SECOND_US;
 }
 
 /* The version from which the part's base may have erased data. A piece starts at its shard's last version, which in an
@@ -279,6 +344,8 @@ static const char *ancestor_obstacle(
 			return "is of an earlier cluster that has made backups since this one was restored";
 	if (deadline->is_alive[ancestor - deadline->lineage.at])
 		return "is of an earlier cluster that has written to the target since this one was restored";
+	if (backup_interval_s(deadline, ancestor) == NO_INTERVAL)
+		return "is of an earlier cluster that may still run, since it has no known archive or schedule here";
 	return NULL;
 }
 
@@ -349,8 +416,16 @@ static bool expires(const struct backup_prune *request, const struct backup_list
 	}
 	for (uint32_t i = 0; i < manifest->policy_count; i++)
 		replaced = is_replaced(request, listing, manifest, &manifest->policies[i]) && replaced;
-	return replaced && manifest_precedes(request, listing, manifest, DEADLINE_PRUNE) &&
-	       !is_in_use(request, manifest) && (own || !may_be_idle(request, ancestor));
+	if (!replaced || !manifest_precedes(request, listing, manifest, DEADLINE_PRUNE) || is_in_use(request, manifest))
+		return false;
+	if (own || !may_be_idle(request, ancestor))
+		return true;
+	if (backup_interval_s(request->deadline, ancestor) != 0)
+		NOTE(request->deadline,
+			"backup %s stays until its cluster has missed two scheduled backups; delete it with `domctl "
+			"backup prune ID` if nobody needs it",
+			backup_label_of(manifest->cluster, manifest->id).text);
+	return false;
 }
 
 enum status backup_deadline_plan(struct backup_store *store, const struct backup_key *catalog,
@@ -361,7 +436,7 @@ enum status backup_deadline_plan(struct backup_store *store, const struct backup
 	enum status status = find_cutoffs(store, catalog, request, error);
 
 	if (status == STATUS_OK && request->deadline->cutoffs[DEADLINE_ERASED].version != 0)
-		status = find_live_ancestors(store, request->deadline, error);
+		status = find_live_ancestors(store, catalog, listing, request->deadline, error);
 	for (size_t i = 0; status == STATUS_OK && i < listing->count; i++)
 		expired[i] = expires(request, listing, &listing->manifests[i]);
 	if (listing->damaged_count > 0)

@@ -1,7 +1,8 @@
 /* A target's deadline for erased bytes (docs/internals/erasure.md): which backups must go, and what prevents that.
  * The exclusions in the target tell when something was erased. Blocks.
  *
- * BD1: only this cluster's backups expire, and those of ancestors that have written nothing since it was restored.
+ * BD1: only this cluster's backups expire, and those of ancestors that have written nothing since it was restored,
+ *      although a running cluster would have.
  * BD2: a backup expires only if each of its policies was deleted or given up, has a later backup in another target
  *      because it no longer allows this one, or has a verified full backup here that stays. */
 #ifndef DOMICILE_STORAGE_BACKUP_DEADLINE_H
@@ -48,6 +49,9 @@ struct backup_deadline {
 	uint64_t late_since_us; /* Unix time of the earliest deadline that the target's content has outlasted; 0: none.
 				 */
 	bool is_alive[LINEAGE_MAX]; /* By position in `lineage`: the ancestor has stored an object since the restore. */
+	/* By position in `lineage`: the time between the ancestor's scheduled backups to the target. 0 if it archives
+	 * between them or has no backup there; UINT32_MAX if nothing is known to make it write there. */
+	uint32_t backup_interval_s[LINEAGE_MAX];
 };
 
 /* Pure. False if out of memory. The caller frees deadline->policies. */

@@ -59,6 +59,11 @@ static struct backup_name name_of(const uint8_t cluster[BACKUP_CLUSTER_SIZE], co
 	return name;
 }
 
+struct backup_name backup_settings_prefix(const uint8_t cluster[BACKUP_CLUSTER_SIZE])
+{
+	return name_of(cluster, NULL);
+}
+
 /* False unless name_of() produces exactly this name. */
 static bool parse_name(const uint8_t cluster[BACKUP_CLUSTER_SIZE], const char *name, struct stored *object)
 {

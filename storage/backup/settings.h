@@ -24,7 +24,8 @@ struct backup_settings {
 	uint32_t crl_count;
 	struct backup_crl crls[SETTINGS_CRLS_MAX];
 };
-void backup_settings_free(struct backup_settings *settings); /* Accepts NULL. */
+void backup_settings_free(struct backup_settings *settings);			       /* Accepts NULL. */
+struct backup_name backup_settings_prefix(const uint8_t cluster[BACKUP_CLUSTER_SIZE]); /* Of its objects. Pure. */
 
 /* Stores whatever is not older than what the target has, and removes what that replaces. */
 enum status backup_settings_put(struct backup_store *store, const struct backup_key *catalog,

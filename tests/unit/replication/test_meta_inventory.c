@@ -689,6 +689,19 @@ static void test_new_policies_and_feeds_reach_the_settings(void **state)
 	assert_true(with_policy != empty && settings_digest(map) != with_policy);
 }
 
+static void test_turning_off_the_archive_reaches_the_settings(void **state)
+{
+	struct backup_change add = adding("old", "eu/se");
+
+	(void)state;
+	add.add_target.archive = true;
+	accept(map, add);
+	const uint64_t digest = settings_digest(map);
+
+	map->backup.targets[0].archive = false;
+	assert_int_not_equal(settings_digest(map), digest);
+}
+
 /* --- policies whose nodes are absent --- */
 
 enum { WIDE_SHARDS = 3 };
@@ -1166,6 +1179,7 @@ int main(void)
 		TEST(test_a_full_inventory_refuses),
 		TEST(test_an_identity_is_learned_once_and_only_at_level_4),
 		TEST(test_new_policies_and_feeds_reach_the_settings),
+		TEST(test_turning_off_the_archive_reaches_the_settings),
 		TEST(test_an_unplaced_policy_takes_no_keys_and_no_backup),
 		TEST(test_held_records_stay_until_every_shard_has_them),
 		TEST(test_no_restore_writes_before_the_records_are_taken),

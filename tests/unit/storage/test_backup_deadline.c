@@ -1,15 +1,40 @@
 /* A target's deadline for erased bytes, which is 80 s here. */
 #include "tests/unit/storage/backup_fixture.h"
 
+#include "storage/backup/settings.h"
+
 static struct deadline_policy eu;
 static struct backup_deadline deadline;
 static struct ancestor parent;
+
+/* Stores the parent's map, in which the target has these settings. */
+static void put_parent_settings(bool archive, uint32_t every_s)
+{
+	struct cluster_map *map =
+		cluster_map_init(calloc(1, cluster_map_size(&map_limits_default)), &map_limits_default);
+
+	map->feature_level = FEATURE_FULL_BACKUP;
+	map->backup.target_count = 2;
+	map->backup.targets[0] = (struct backup_target){ .id = 1, .name = "other", .place = { "eu" }, .revision = 1 };
+	map->backup.targets[1] = (struct backup_target){
+		.id = 2, .name = "main", .place = { "eu" }, .archive = archive, .revision = 1, .schedule = { every_s }
+	};
+	map->backup.streams[map->backup.stream_count++] = (struct backup_stream){ .policy = 3, .target = 2, .id = 5 };
+	backup_key_fingerprint(&catalog, map->backup.targets[1].fingerprint);
+	const struct backup_settings settings = { { 0xbb }, .epoch = 1, .map = backup_rules_encode(map) };
+
+	assert_int_equal(backup_settings_put(store, &catalog, &settings, &error), STATUS_OK);
+	buffer_unref(settings.map);
+	free(map);
+}
 
 static int set_up_deadline(void **state)
 {
 	eu = (struct deadline_policy){ "eu", .is_taken = true };
 	parent = (struct ancestor){ { 0xbb }, .restored_us = US(50), .version = 1, .inventoried = 1 };
-	return set_up(state);
+	set_up(state);
+	put_parent_settings(true, 0);
+	return 0;
 }
 
 static void prune_by_deadline(unsigned now, struct backup_pin *pin)
@@ -122,6 +147,35 @@ static void test_a_deadline_leaves_an_ancestor_that_still_archives(void **state)
 	assert_problem("bb000000-40 is of an earlier cluster that has written to the target since");
 }
 
+static void test_a_deadline_waits_for_the_next_backup_of_an_ancestor_without_archive(void **state)
+{
+	(void)state;
+	stream.cluster[0] = 0xbb;
+	back_up(40, 0);
+	stream.cluster[0] = 0xaa;
+	exclude_as(0xaa, 60);
+	back_up(80, 0);
+	eu.base = eu.verified = 80;
+	put_parent_settings(false, 0);
+	prune_by_deadline(5000, NULL);
+	assert_int_equal(pruned.objects, 0);
+	assert_problem("bb000000-40 is of an earlier cluster that may still run");
+	memory.now_us = US(51);
+	put_parent_settings(false, 100);
+	prune_by_deadline(5000, NULL);
+	assert_int_equal(pruned.objects, 0);
+	assert_problem("has written to the target since");
+	memory.now_us = 0;
+	put_parent_settings(false, 100);
+	prune_by_deadline(119, NULL);
+	assert_string_equal(deadline.problem.text, "");
+	prune_by_deadline(50 + 2 * 100 + 39, NULL);
+	assert_int_equal(pruned.objects, 0);
+	assert_problem("bb000000-40 stays until its cluster has missed two scheduled backups");
+	prune_by_deadline(50 + 2 * 100 + 40, NULL);
+	assert_string_equal(holders_at(60), "");
+}
+
 static void test_a_deadline_keeps_what_an_idle_ancestor_scanned_after_its_erasure(void **state)
 {
 	(void)state;
@@ -200,6 +254,9 @@ int main(void)
 			test_a_deadline_keeps_the_backups_of_an_ancestor_without_inventory, set_up_deadline, tear_down),
 		cmocka_unit_test_setup_teardown(
 			test_a_deadline_leaves_an_ancestor_that_still_archives, set_up_deadline, tear_down),
+		cmocka_unit_test_setup_teardown(
+			test_a_deadline_waits_for_the_next_backup_of_an_ancestor_without_archive, set_up_deadline,
+			tear_down),
 		cmocka_unit_test_setup_teardown(test_a_deadline_keeps_what_an_idle_ancestor_scanned_after_its_erasure,
 			set_up_deadline, tear_down),
 		cmocka_unit_test_setup_teardown(
