@@ -357,7 +357,11 @@ static void test_an_outer_rotation_keeps_the_data_keys(void **state)
 
 static void test_an_outer_rotation_refuses_a_wrong_key_that_no_check_has_seen(void **state)
 {
+	static const char *const previous = "other"; /* It has never wrapped a root, so it vouches for no new key. */
+
 	(void)state;
+	settings.previous_keys = &previous;
+	settings.previous_key_count = 1;
 	create_cluster();
 	write_both();
 	for (unsigned silent = 0; silent < 2; silent++) {
