@@ -18,6 +18,8 @@ enum {
 	URGENT_BYTES_MAX = 4 << 10, /* Other than entries, a message of up to this size is sent at once. */
 	APPEND_OVERHEAD = 64,	    /* Bytes that a message with entries counts for, and each entry besides its body. */
 	ENTRY_OVERHEAD = 32,
+	BROKEN_FAILURES = 2,   /* A new connection repairs a single failure, such as a firewall's idle timeout. */
+	FAILURE_MEMORY_S = 60, /* Longer than a leader waits before it resends entries. */
 };
 
 struct peer_link {
@@ -28,6 +30,12 @@ struct peer_link {
 	struct outbox outbox;
 	struct inbox inbox;
 	uint64_t full_ns, full_bytes; /* The outbox's totals at the last tick. */
+	/* Bulk connections that have died while the peer was answering pings. */
+	struct {
+		unsigned count;		/* At most FAILURE_MEMORY_S apart, and all under `support_epoch`. */
+		uint64_t last_ns;	/* When the last one died. */
+		uint64_t support_epoch; /* Of the peer's support for this node. It changes if pings go unanswered. */
+	} failures;
 };
 
 struct links {
@@ -63,11 +71,33 @@ static void on_wake(struct outbox *outbox, uint64_t group)
 	node_touch(node, hosted);
 }
 
+static uint64_t support_epoch_of(const struct peer_link *link)
+{
+	return liveness_supported_epoch(node_liveness(link->node), link->by_peer.hash);
+}
+
+static unsigned recent_failures(const struct peer_link *link)
+{
+	const uint64_t epoch = support_epoch_of(link);
+	const bool is_recent = node_now_ns(link->node) - link->failures.last_ns <= FAILURE_MEMORY_S * SECOND_NS;
+
+	return is_recent && epoch != 0 && epoch == link->failures.support_epoch ? link->failures.count : 0;
+}
+
+static void count_failure(struct peer_link *link)
+{
+	link->failures.count = recent_failures(link) + 1;
+	link->failures.last_ns = node_now_ns(link->node);
+	link->failures.support_epoch = support_epoch_of(link);
+}
+
 static void on_redial(struct outbox *outbox, bool bulk)
 {
-	const struct peer_link *link = link_of(outbox);
+	struct peer_link *link = link_of(outbox);
 	const struct node_io *io = node_io(link->node);
 
+	if (bulk)
+		count_failure(link);
 	links_state(link->node)->redials++;
 	if (io->redial != NULL)
 		io->redial(io->arg, link->by_peer.hash, bulk);
@@ -221,6 +251,13 @@ bool links_is_delivering(const struct node *node, uint64_t to, uint64_t sent_ns)
 	return link != NULL && outbox_is_delivering(&link->outbox, sent_ns, node_now_ns(node));
 }
 
+bool links_is_broken(const struct node *node, uint64_t to)
+{
+	const struct peer_link *link = link_find(node, to);
+
+	return link != NULL && recent_failures(link) >= BROKEN_FAILURES;
+}
+
 static bool link_limits(const struct node *node, uint64_t to, struct flow_id id, uint64_t bytes)
 {
 	const struct peer_link *link = link_find(node, to);
@@ -313,6 +350,8 @@ static bool received(struct node *node, uint64_t from, const struct message *mes
 	struct peer_link *link = link_find(node, from);
 
 	if (link != NULL) {
+		if (outbox_reply_shows_loss(&link->outbox, &message->mark))
+			count_failure(link);
 		outbox_mark_answered(&link->outbox, &message->mark, node_now_ns(node));
 		schedule(link);
 	}

@@ -15,6 +15,8 @@ bool links_join(struct node *node, uint64_t from, const struct message_fragment 
 /* Whether a message that was sent at `sent_ns` may be unanswered only because the link is slow. Its sender should then
  * go on waiting, since another copy would add to the queue. */
 bool links_is_delivering(const struct node *node, uint64_t to, uint64_t sent_ns);
+/* Whether the peer answers pings, but two bulk connections to it have recently died with unconfirmed data. */
+bool links_is_broken(const struct node *node, uint64_t to);
 /* Whether the group's writes wait here for a link that is delivering, and `bytes` would fill that link's window. For a
  * leader, these are links without which it has no quorum. For a follower, it is the link to the leader. */
 bool links_limit_writes(const struct node *node, uint64_t group, uint64_t bytes);

@@ -5,7 +5,10 @@
 
 #include "tests/sim/world.h"
 
-void mtu_hole_open(const struct world_node *from, const struct world_node *to);
+void mtu_hole_open(const struct world_node *from, const struct world_node *to); /* `to` NULL: to every node. */
+/* Until the hole is closed, a large packet blocks a bulk connection only until TCP gives up, after 4 s. Small messages
+ * pass on the next connection. */
+void mtu_hole_use_tcp_timeout(void);
 void mtu_hole_close(void);
 bool mtu_hole_drops(const struct world_node *from, const struct world_node *to, bool bulk, size_t size);
 

@@ -5,6 +5,7 @@
 
 #include "base/time_units.h"
 #include "client/routing/lanes.h"
+#include "server/node/health/fitness.h"
 #include "server/node/node_internal.h"
 #include "server/replica/txn/intents.h"
 #include "tests/sim/mtu_hole.h"
@@ -468,6 +469,107 @@ static void play_stalled_successor(struct world *world)
 	end(world);
 }
 
+/* --- Leaders whose entries reach no follower --- */
+
+/* Of the origin's replica. */
+static struct group_status status_of(const char *key)
+{
+	return group_status(
+		driver_group(node_hosted(play.origin->node, shard_of(key)->id)->driver), play.origin->last_local_ns);
+}
+
+/* The origin is the named leader, so a successor would give leadership back if it could. */
+static void play_cut_off_leader(struct world *world)
+{
+	begin_at_leader(world, "eu/large");
+	const struct world_node *old_leader = play.origin;
+
+	story_name_leader(world, shard_of("eu/large")->id, old_leader->id);
+	mtu_hole_open(old_leader, NULL);
+	if (world->seed % 2 == 0)
+		mtu_hole_use_tcp_timeout();
+	put(FLOODER, "eu/large", 300000, LONG_MS);
+	story_wait_ms(world, 20000);
+	const int slot = story_leader_slot_of(world, shard_of("eu/large")->id);
+
+	if (slot < 0 || &world->nodes[slot] == old_leader) {
+		world_fail(world, "the shard has no new leader after 20 s");
+		mtu_hole_close();
+		return;
+	}
+	play.origin = &world->nodes[slot];
+	story_wait_ms(world, 20000);
+	const struct call *call = put(BYSTANDER, "eu/large", 300000, LONG_MS);
+
+	story_wait_ms(world, 3000);
+	expect_prompt(call, "a large put at the new leader");
+	if (story_leader_slot_of(world, shard_of("eu/large")->id) == (int)old_leader->slot)
+		world_fail(world, "leadership has returned to the node whose links are broken");
+	mtu_hole_close();
+	end(world);
+}
+
+static void expect_leader_stays(struct world *world, uint64_t wait_ms, const char *fault)
+{
+	const uint64_t term = status_of("eu/large").term;
+
+	put(FLOODER, "eu/large", 1000000, LONG_MS);
+	story_wait_ms(world, wait_ms);
+	const struct group_status status = status_of("eu/large");
+
+	if (status.role != GROUP_LEADER || status.term != term)
+		world_fail(world, "the leader has stepped down because of %s", fault);
+	else if (status.commit == status.last)
+		world_fail(world, "the put was committed despite %s: the run does not count", fault);
+}
+
+/* Slows the disks of at most `count` followers. */
+static void hang_followers(struct world *world, unsigned count, uint64_t sync_ms)
+{
+	const struct map_shard *shard = shard_of("eu/large");
+
+	for (unsigned i = 0; i < shard->replica_count && count > 0; i++) {
+		if (shard->replicas[i].node == play.origin->id)
+			continue;
+		world_node_by_id(world, shard->replicas[i].node)->sync_delay_us = sync_ms * 1000;
+		count--;
+	}
+}
+
+static void play_patient_leader(struct world *world)
+{
+	enum { FAULT_MS = 25000 };
+
+	begin_at_leader(world, "eu/large");
+	story_name_leader(world, shard_of("eu/large")->id, play.origin->id);
+	switch (world->seed % 4) {
+	case 0:
+		world->knobs.link_bytes_per_s = 160000;
+		for (unsigned i = 0; i < 6; i++)
+			put(FLOODER, "eu/large", 1000000, LONG_MS);
+		expect_leader_stays(world, FAULT_MS, "slow links");
+		break;
+	case 1:
+		hang_followers(world, REPLICAS_MAX, FAULT_MS + 1000);
+		expect_leader_stays(world, FAULT_MS, "its followers' disks");
+		break;
+	case 2:
+		hang_followers(world, 1, 1000);
+		mtu_hole_open(play.origin, NULL);
+		expect_leader_stays(world, FAULT_MS, "broken links, although the others are no healthy majority");
+		break;
+	default:
+		mtu_hole_open(play.origin, NULL);
+		expect_leader_stays(world, 5000, "one dead connection to each follower");
+		mtu_hole_close();
+		story_wait_ms(world, 15000);
+		if (fitness_impaired(play.origin->node))
+			world_fail(world, "the leader has stepped down, although new connections worked");
+	}
+	mtu_hole_close();
+	end_narrow(world);
+}
+
 static const struct scenario scenarios[] = {
 	{ "overload-refusals", "queued writes are refused in time and without effect, but no abort or other policy is",
 		steady, play_refusals },
@@ -487,5 +589,9 @@ static const struct scenario scenarios[] = {
 		play_slow_copy },
 	{ "stalled-successor", "leadership is not offered to a follower that large packets do not reach", steady,
 		play_stalled_successor },
+	{ "cut-off-leader", "a leader whose large packets reach no follower steps down, and is not chosen again",
+		steady, play_cut_off_leader },
+	{ "patient-leader", "a leader stays if links or disks are only slow, or if no healthy majority could take over",
+		steady, play_patient_leader },
 };
 const struct stories stories_overload = { scenarios, sizeof(scenarios) / sizeof(scenarios[0]) };

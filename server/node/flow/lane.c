@@ -35,6 +35,8 @@ bool lane_confirm(struct lane *lane, const struct message_mark *reply, uint64_t 
 bool lane_expire(struct lane *lane, uint64_t rtt_ns, uint64_t now_ns)
 {
 	assert(lane_deadline(lane) <= now_ns);
+	if (lane->silences == 0)
+		lane->overdue = lane->marked;
 	if (++lane->silences < LANE_SILENCES_MAX) {
 		await_reply(lane, rtt_ns, now_ns);
 		return true;

@@ -12,6 +12,7 @@ struct lane {
 	bool is_bulk;
 	uint8_t silences; /* Times that `silent_ns` has passed since the last reply. */
 	uint64_t sent, marked, confirmed;
+	uint64_t overdue;     /* `marked` at the first silence. Valid while silences > 0. */
 	uint64_t unmarked_ns; /* When the first byte after `marked` was sent. */
 	uint64_t silent_ns;   /* When a reply is overdue. Valid while confirmed < marked. */
 };

@@ -505,6 +505,14 @@ static void note_proven_bytes(struct outbox *outbox, uint64_t in_flight, uint64_
 	outbox->proven_ns = now_ns;
 }
 
+bool outbox_reply_shows_loss(const struct outbox *outbox, const struct message_mark *reply)
+{
+	enum { SILENCES_MIN = 3 }; /* TCP gives up after 4 s without an acknowledgement. */
+
+	return reply->is_bulk && reply->epoch == outbox->epoch && outbox->bulk.silences >= SILENCES_MIN &&
+	       reply->position > outbox->bulk.overdue;
+}
+
 void outbox_mark_answered(struct outbox *outbox, const struct message_mark *reply, uint64_t now_ns)
 {
 	struct lane *lane = reply->is_bulk ? &outbox->bulk : &outbox->main;

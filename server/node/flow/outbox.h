@@ -71,6 +71,9 @@ bool outbox_is_delivering(const struct outbox *outbox, uint64_t handed_ns, uint6
 /* The window, if the flow has messages that wait for it and the peer is confirming bytes. Otherwise 0. */
 uint64_t outbox_limiting_window(const struct outbox *outbox, struct flow_id id, uint64_t now_ns);
 
+/* Whether the reply ends a long silence of the bulk connection, and passes over the marks that were overdue. A slow
+ * link answers every mark in order, so these were lost with a connection that TCP has given up. Call it first. */
+bool outbox_reply_shows_loss(const struct outbox *outbox, const struct message_mark *reply);
 void outbox_mark_answered(struct outbox *outbox, const struct message_mark *reply, uint64_t now_ns);
 uint64_t outbox_deadline(const struct outbox *outbox);
 void outbox_expired(struct outbox *outbox, uint64_t now_ns);

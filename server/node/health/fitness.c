@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "base/time_units.h"
+#include "server/node/health/broken_links.h"
 #include "server/node/health/disk_loss.h"
 #include "server/node/health/disk_space.h"
 #include "server/node/health/failing_disk.h"
@@ -14,11 +15,12 @@
 struct fitness {
 	uint64_t flush_began_ns; /* Of the journal flush under way. */
 	bool flushing;
-	unsigned flush_checks;	  /* Calls of fitness_update() during that flush. */
-	unsigned slow_flushes;	  /* How many of the latest flushes were slow, without a fast one between. */
-	uint64_t slow_flush_ms;	  /* Duration of the last slow flush. */
-	uint64_t slow_until_ns;	  /* The disk counts as slow until then. */
-	uint64_t clock_agreed_ns; /* When the system clock was last seen in use. */
+	unsigned flush_checks;		/* Calls of fitness_update() during that flush. */
+	unsigned slow_flushes;		/* How many of the latest flushes were slow, without a fast one between. */
+	uint64_t slow_flush_ms;		/* Duration of the last slow flush. */
+	uint64_t slow_until_ns;		/* The disk counts as slow until then. */
+	uint64_t clock_agreed_ns;	/* When the system clock was last seen in use. */
+	uint64_t links_broken_until_ns; /* The node is impaired until then, because a leader here was cut off. */
 };
 
 enum {
@@ -28,6 +30,7 @@ enum {
 	STUCK_FLUSH_CHECKS = 4, /* if the process has been running meanwhile. */
 	SLOW_HOLD_MS = 10000,	/* A slow disk counts as healthy again after this long without a slow flush. */
 	SKEW_GRACE_MS = 1200,	/* If all clocks step together, the next two rounds of probes show it. */
+	LINKS_HOLD_S = 600, /* Only leading again shows whether the links are repaired, and may stop writes again. */
 };
 
 static void fitness_flush_began(struct node *node)
@@ -137,6 +140,14 @@ static bool check_clock(struct node *node, bool rate_differs)
 	return skewed || rate_differs;
 }
 
+/* A successor that cannot be told that this node is impaired would transfer leadership straight back. */
+static bool check_links(struct node *node)
+{
+	if (node_recovery_enabled(node) && broken_links_step_down(node))
+		node->fitness->links_broken_until_ns = node->time.now_ns + LINKS_HOLD_S * SECOND_NS;
+	return node->time.now_ns < node->fitness->links_broken_until_ns;
+}
+
 void fitness_update(struct node *node, bool rate_differs)
 {
 	const struct replica_counts counts = count_replicas(node);
@@ -146,6 +157,7 @@ void fitness_update(struct node *node, bool rate_differs)
 	impaired |= check_disk(node, counts);
 	impaired |= failing_disk_update(node);
 	impaired |= check_clock(node, rate_differs);
+	impaired |= check_links(node);
 	/* Below level 2 peers cannot be told, and would transfer leadership straight back. */
 	impaired &= node_recovery_enabled(node);
 	if (liveness_set_health(node->liveness, node->identity.node, impaired, false) || impaired)

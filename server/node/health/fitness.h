@@ -1,5 +1,6 @@
-/* Decides whether this node is impaired: its disk is full or slow, its clock is wrong, or a replica is recovering or
- * has diverged. An impaired node transfers its leaderships to healthy nodes and holds no read leases. Event loop. */
+/* Decides whether this node is impaired: its disk is full or slow, its clock is wrong, its links lose log entries, or
+ * a replica is recovering or has diverged. An impaired node transfers its leaderships to healthy nodes and holds no
+ * read leases. Event loop. */
 #ifndef DOMICILE_SERVER_NODE_HEALTH_FITNESS_H
 #define DOMICILE_SERVER_NODE_HEALTH_FITNESS_H
 

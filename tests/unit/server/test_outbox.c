@@ -332,6 +332,28 @@ static void dead_connections_are_replaced(void **state)
 	assert_int_equal(rig.redials[false] + rig.redials[true], 2);
 }
 
+/* Drops or delays the marks of a bulk connection for three silences, and examines the next reply. */
+static bool reply_shows_loss(bool is_dead)
+{
+	rig.is_dead[true] = is_dead;
+	rig.free_ns = is_dead ? 0 : rig.now_ns + 4 * SECOND_NS;
+	send_data(0, 100 * KB);
+	run_ms(3500);
+	rig.is_dead[true] = false;
+	while (rig.first_reply == rig.end_reply)
+		run_ms(1);
+	return outbox_reply_shows_loss(&rig.outbox, &rig.replies[rig.first_reply % PACKETS_MAX].mark);
+}
+
+static void a_lost_connection_differs_from_a_late_one(void **state)
+{
+	open_link(10, 70);
+	assert_false(reply_shows_loss(false));
+	close_link(state);
+	open_link(10, 70);
+	assert_true(reply_shows_loss(true));
+}
+
 static void a_very_slow_link_is_not_dead(void **state)
 {
 	(void)state;
@@ -376,6 +398,7 @@ int main(void)
 		cmocka_unit_test_teardown(short_bursts_do_not_excuse_an_old_message, close_link),
 		cmocka_unit_test_teardown(a_light_policy_returns_to_the_main_connection, close_link),
 		cmocka_unit_test_teardown(dead_connections_are_replaced, close_link),
+		cmocka_unit_test_teardown(a_lost_connection_differs_from_a_late_one, close_link),
 		cmocka_unit_test_teardown(a_very_slow_link_is_not_dead, close_link),
 		cmocka_unit_test_teardown(a_message_with_a_missing_fragment_is_dropped, close_link),
 	};
