@@ -85,6 +85,9 @@ static void check_backup(void *run, const struct stored_backup *backup)
 
 void subject_backups_check(struct subjects *run)
 {
+	/* A key of the last requests must not expire between the backup and the comparison. */
+	if (!world_run_until(run->world, run->world->now_ns + WORLD_SECOND))
+		return;
 	(void)backups_complete(run->world, false);
 	stored_backups_each(run->world, check_backup, run);
 	subject_backup_moves_check(run->world);
