@@ -77,8 +77,8 @@ class Workload:
         self.call("registration", lambda client: client.transaction(register, home=home), REGION_OF_HOME[home])
         self.customers.append(number)
 
-    def replace_customers(self) -> None:
-        """One customer moves to the other home, and one of those who leave asks for a receipt."""
+    def replace_customers(self) -> str:
+        """One customer moves to the other home. Returns the last of those who leave."""
         number = self.customers[CUSTOMERS // 2]
         mover, home = f"cust/{number:08}", HOMES[(number + 1) % 2]
         self.call("move", lambda client: client.subject_move(mover, home))
@@ -88,7 +88,7 @@ class Workload:
             subject = f"cust/{self.customers.popleft():08}"
             self.call("erasure", lambda client: client.subject_erase(subject))
             self.call("wait", lambda client: client.subject_wait(subject))
-        insist(self.site, "subject", "erase", subject, "--wait")
+        return subject
 
     def visit(self, index: int) -> None:
         """A client that connects, makes a few requests and never returns."""
@@ -156,7 +156,6 @@ class Workload:
         self.use_front_ends(round_number)
         for index in range(CLIENTS_PER_ROUND):
             self.visit(index)
-        self.replace_customers()
         self.drain_feeds()
 
     def close(self) -> None:
