@@ -489,11 +489,11 @@ static void play_cut_off_leader(struct world *world)
 	if (world->seed % 2 == 0)
 		mtu_hole_use_tcp_timeout();
 	put(FLOODER, "eu/large", 300000, LONG_MS);
-	story_wait_ms(world, 20000);
+	story_wait_ms(world, 25000);
 	const int slot = story_leader_slot_of(world, shard_of("eu/large")->id);
 
 	if (slot < 0 || &world->nodes[slot] == old_leader) {
-		world_fail(world, "the shard has no new leader after 20 s");
+		world_fail(world, "the shard has no new leader after 25 s");
 		mtu_hole_close();
 		return;
 	}

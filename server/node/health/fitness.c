@@ -5,10 +5,10 @@
 #include <stdio.h>
 
 #include "base/time_units.h"
-#include "server/node/health/broken_links.h"
 #include "server/node/health/disk_loss.h"
 #include "server/node/health/disk_space.h"
 #include "server/node/health/failing_disk.h"
+#include "server/node/health/probes.h"
 #include "server/node/node_internal.h"
 #include "server/replica/recovery/polling.h"
 
@@ -140,12 +140,13 @@ static bool check_clock(struct node *node, bool rate_differs)
 	return skewed || rate_differs;
 }
 
-/* A successor that cannot be told that this node is impaired would transfer leadership straight back. */
-static bool check_links(struct node *node)
+void fitness_note_broken_links(struct node *node)
 {
-	if (node_recovery_enabled(node) && broken_links_step_down(node))
-		node->fitness->links_broken_until_ns = node->time.now_ns + LINKS_HOLD_S * SECOND_NS;
-	return node->time.now_ns < node->fitness->links_broken_until_ns;
+	node->fitness->links_broken_until_ns = node->time.now_ns + LINKS_HOLD_S * SECOND_NS;
+	if (!liveness_set_health(node->liveness, node->identity.node, true, false))
+		return;
+	node_reconcile_soon(node);
+	probes_announce(node);
 }
 
 void fitness_update(struct node *node, bool rate_differs)
@@ -157,7 +158,7 @@ void fitness_update(struct node *node, bool rate_differs)
 	impaired |= check_disk(node, counts);
 	impaired |= failing_disk_update(node);
 	impaired |= check_clock(node, rate_differs);
-	impaired |= check_links(node);
+	impaired |= node->time.now_ns < node->fitness->links_broken_until_ns;
 	/* Below level 2 peers cannot be told, and would transfer leadership straight back. */
 	impaired &= node_recovery_enabled(node);
 	if (liveness_set_health(node->liveness, node->identity.node, impaired, false) || impaired)

@@ -12,5 +12,7 @@ struct node;
 /* Raises and clears the node's conditions. `rate_differs`: the clock's rate disagrees with the majority. */
 void fitness_update(struct node *node, bool rate_differs);
 bool fitness_impaired(const struct node *node);
+/* A leader here has stepped down because of its links. The node is impaired from now on, for 10 minutes. */
+void fitness_note_broken_links(struct node *node);
 
 #endif

@@ -19,6 +19,7 @@
 #include "server/node/gateway/gateway.h"
 #include "server/node/gateway/write.h"
 #include "server/node/health/fitness.h"
+#include "server/node/placement/broken_links.h"
 #include "server/node/placement/leading.h"
 #include "server/node/placement/mover.h"
 #include "server/node/placement/rtt.h"
@@ -452,6 +453,7 @@ static bool traffic_is_remote(struct node *node, struct hosted *hosted)
 /* While the round trips are steady, no shard is looked at, unless most of its requests come from another region. */
 static void leading_tick(struct node *node)
 {
+	broken_links_step_down(node);
 	if (rtt_steady_update(node))
 		node_reconcile_now(node);
 	for (size_t slot = 0; slot < node_hosted_slots(node); slot++) {

@@ -4,13 +4,14 @@
  * A leader steps down if it cannot commit without followers that are cut off, and the healthy members can elect a
  * leader and commit without it. A transfer would not work, because no follower can get the whole log. Stepping down is
  * safe at any time, so no safety rule depends on these tests. */
-#include "server/node/health/broken_links.h"
+#include "server/node/placement/broken_links.h"
 
 #include "base/log.h"
 #include "policy/quorum.h"
 #include "replication/group/group_stall.h"
 #include "server/node/core.h"
 #include "server/node/encryption/locking.h"
+#include "server/node/health/fitness.h"
 #include "server/node/links.h"
 #include "server/node/placement/rtt.h"
 #include "server/node/residency.h"
@@ -68,10 +69,11 @@ static bool others_can_take_over(struct node *node, const struct hosted *hosted)
 	return quorum_elects(membership, healthy) && quorum_commits(membership, healthy);
 }
 
-bool broken_links_step_down(struct node *node)
+/* The node becomes impaired, or a successor would transfer leadership straight back. Below level 2 it cannot say so. */
+void broken_links_step_down(struct node *node)
 {
-	bool stepped_down = false;
-
+	if (!node_recovery_enabled(node))
+		return;
 	for (size_t slot = 0; slot < node_hosted_slots(node); slot++) {
 		struct hosted *hosted = node_hosted_at(node, slot);
 
@@ -82,7 +84,6 @@ bool broken_links_step_down(struct node *node)
 			 "MTU",
 			LOG_H("group", hosted->group));
 		node_touch(node, hosted);
-		stepped_down = true;
+		fitness_note_broken_links(node);
 	}
-	return stepped_down;
 }
