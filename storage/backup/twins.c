@@ -87,15 +87,21 @@ static void remove_id(uint64_t *ids, size_t *count, uint64_t id)
 			ids[i] = ids[--*count];
 }
 
-void backup_twin_dismiss_if_separate(
-	struct backup_store *store, uint64_t target, const struct backup_twin *twin, struct backup_prune *request)
+bool backup_twin_has_left_data(struct backup_store *store, uint64_t target, const struct backup_twin *twin,
+	const uint8_t cluster[BACKUP_CLUSTER_SIZE])
 {
 	struct inheritance search = { .target = target, .twin = twin };
 	struct backup_error error;
 
-	if (backup_store_list(store, backup_prefix_data(request->cluster).text, note_inherited, &search, &error) !=
-			STATUS_OK ||
-		!search.found || !is_separate(store, twin, request))
+	return backup_store_list(store, backup_prefix_data(cluster).text, note_inherited, &search, &error) ==
+		       STATUS_OK &&
+	       search.found;
+}
+
+void backup_twin_dismiss_if_separate(
+	struct backup_store *store, const struct backup_twin *twin, struct backup_prune *request)
+{
+	if (!is_separate(store, twin, request))
 		return;
 	remove_id(request->twins, &request->twin_count, twin->target);
 	for (size_t i = 0; i < twin->stream_count; i++)

@@ -15,9 +15,13 @@ struct backup_twin {
 	size_t stream_count;
 };
 
+/* Whether `store` has data that it may have inherited from the twin, which is not contacted. `target` is the ID of the
+ * pruned target. False after a failure. */
+bool backup_twin_has_left_data(struct backup_store *store, uint64_t target, const struct backup_twin *twin,
+	const uint8_t cluster[BACKUP_CLUSTER_SIZE]);
 /* If `twin` is proven to be another store than `store`, removes it and its streams from the request. Any failure proves
- * nothing. `target` is the ID of the pruned target. The twin is contacted only if `store` has inherited data. */
+ * nothing. */
 void backup_twin_dismiss_if_separate(
-	struct backup_store *store, uint64_t target, const struct backup_twin *twin, struct backup_prune *request);
+	struct backup_store *store, const struct backup_twin *twin, struct backup_prune *request);
 
 #endif

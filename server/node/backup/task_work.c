@@ -499,14 +499,31 @@ static uint64_t freed_bytes(const struct backup_pruned *pruned, const struct bac
 	return old->removed_bytes + (counts ? pruned->bytes : 0);
 }
 
+/* False if the prune was abandoned while it waited for a twin. */
+static bool dismiss_separate_twins(struct task_work *work)
+{
+	struct backup_store *store = work->access->store;
+
+	for (const struct backup_twin *twin = work->twins; twin < work->twins + work->twin_count; twin++) {
+		enum twin_read reading = TWIN_READ_READING;
+
+		if (!backup_twin_has_left_data(store, work->pruned_target, twin, work->prune.cluster))
+			continue;
+		work->twin_read = reading;
+		backup_twin_dismiss_if_separate(store, twin, &work->prune);
+		if (!atomic_compare_exchange_strong(&work->twin_read, &reading, TWIN_READ_NONE))
+			return false;
+	}
+	return true;
+}
+
 static enum status prune(struct task_work *work, struct json_writer *json)
 {
 	struct backup_old_versions old = { 0 };
 	struct backup_pruned pruned;
 
-	for (unsigned i = 0; i < work->twin_count; i++)
-		backup_twin_dismiss_if_separate(
-			work->access->store, work->pruned_target, &work->twins[i], &work->prune);
+	if (!dismiss_separate_twins(work))
+		return backup_fail(&work->error, STATUS_CANCELLED, "the prune was abandoned");
 	enum status status =
 		backup_prune(work->access->store, &work->access->catalog, &work->prune, &pruned, &work->error);
 

@@ -10,6 +10,9 @@
 #include "storage/backup/log_upkeep.h"
 #include "storage/backup/twins.h"
 
+/* The event loop may change READING to ABANDONED. The prune then ends without deleting anything. */
+enum twin_read { TWIN_READ_NONE, TWIN_READ_READING, TWIN_READ_ABANDONED };
+
 struct task_work {
 	struct backup_task request; /* Without its `secrets`. */
 	struct backup_access *access;
@@ -29,8 +32,9 @@ struct task_work {
 	struct backup_twin twins[BACKUP_TARGETS_MAX];
 	struct backup_access *twin_accesses[BACKUP_TARGETS_MAX];
 	unsigned twin_count;
-	struct backup_deadline deadline; /* An automatic PRUNE of a target that has one. */
-	uint64_t now_us;		 /* Unix time at its start. */
+	_Atomic(enum twin_read) twin_read; /* PRUNE: whether it waits for a twin. */
+	struct backup_deadline deadline;   /* An automatic PRUNE of a target that has one. */
+	uint64_t now_us;		   /* Unix time at its start. */
 	struct backup_prune_gate gate;
 	struct log_retention logs;    /* LIST, VERIFY, PRUNE. */
 	struct absence_check absence; /* LIST, PRUNE. */

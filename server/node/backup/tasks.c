@@ -1,7 +1,10 @@
 /* See server/node/backup/tasks.h. A request is held until its task ends or HOLD_NS passes.
  *
  * A prune that finds a backup to delete starts again under a claim in meta (RP6 in meta's restore/restore.c). The map
- * that shows the claim has every restore that can be running until the claim is released. */
+ * that shows the claim has every restore that can be running until the claim is released.
+ *
+ * A prune that waits for a twin for TWIN_WAIT_NS is abandoned, and starts again as a new task. Until the abandoned one
+ * has ended, the target's prunes read no twin, and so keep the inherited backups. */
 #include "server/node/backup/tasks.h"
 
 #include <inttypes.h>
@@ -26,6 +29,7 @@
 #define FORGET_NS	(15 * HOLD_NS)
 #define KEY_RETRY_NS	(HOLD_NS / 10)
 #define VERIFY_RETRY_NS (30 * SECOND_NS)
+#define TWIN_WAIT_NS	(5 * SECOND_NS)
 /* How long a prune waits for its claim, and how long it uses the claim without contact with meta. */
 #define CLAIM_NS (RESTORE_SILENT_S / 2 * HOLD_NS)
 
@@ -49,6 +53,7 @@ struct task {
 	uint64_t claim_ns;   /* When it began to wait for the claim; later, when the claim was last known to hold. */
 	uint64_t claimed_ns; /* When it last asked meta for the claim. */
 	uint64_t base;	     /* An automatic verification: the full backup that it reads. */
+	uint64_t twin_ns;    /* Since when a prune is known to wait for a twin; 0 if it does not. */
 	struct task_work work;
 };
 
@@ -64,6 +69,11 @@ static void task_free(struct task **slot)
 	task_work_clear(&(*slot)->work);
 	free(*slot);
 	*slot = NULL;
+}
+
+static bool is_abandoned(const struct task *task)
+{
+	return task->work.twin_read == TWIN_READ_ABANDONED;
 }
 
 static void backup_tasks_close(struct node *node)
@@ -220,6 +230,17 @@ static void open_twin(struct task *task, const struct backup_target *listed)
 	work->twins[work->twin_count++] = twin;
 }
 
+static bool has_abandoned_prune(const struct node *node, uint64_t target)
+{
+	for (unsigned i = 0; i < TASKS_MAX; i++) {
+		const struct task *task = backup_tasks_state(node)->slots[i];
+
+		if (task != NULL && is_abandoned(task) && task->work.pruned_target == target)
+			return true;
+	}
+	return false;
+}
+
 /* A target without a known identity may be unrelated, and a prune must not wait for that. */
 static void open_twins(struct task *task, const struct backup_target *target)
 {
@@ -280,7 +301,8 @@ static enum status prepare_prune(struct task *task)
 			prune->last_backups[prune->last_backup_count++] = stream->last;
 	}
 	find_twins(state, target, prune);
-	open_twins(task, target);
+	if (!has_abandoned_prune(task->node, target->id))
+		open_twins(task, target);
 	/* Those of all targets, since two targets may have the same URL. */
 	for (uint32_t i = 0; i < state->stream_count; i++)
 		if (state->streams[i].id != 0)
@@ -403,7 +425,7 @@ static bool target_has_room(const struct node *node, const char *target)
 		if (!task || task->state != TASK_RUNNING)
 			continue;
 		running++;
-		own += strcmp(task->work.request.target, target) == 0;
+		own += !is_abandoned(task) && strcmp(task->work.request.target, target) == 0;
 	}
 	return own == 0 || (own < RUNNING_PER_TARGET_MAX && running < RUNNING_SHARED_MAX);
 }
@@ -439,7 +461,8 @@ static struct task *find_task(const struct node *node, const struct backup_task 
 	for (unsigned i = 0; i < TASKS_MAX; i++) {
 		struct task *task = backup_tasks_state(node)->slots[i];
 
-		if (task && task->work.request.id == request->id && task->work.request.kind == request->kind)
+		if (task && !is_abandoned(task) && task->work.request.id == request->id &&
+			task->work.request.kind == request->kind)
 			return task;
 	}
 	return NULL;
@@ -633,6 +656,38 @@ static void keep_claim(struct task *task)
 		task->work.gate.open = false;
 }
 
+/* A caller repeats its request after BUSY, which starts the new task. */
+static void abandon_prune(struct task *task)
+{
+	const struct backup_target *target =
+		backup_target_find(&node_map_in_force(task->node)->backup, task->work.pruned_target);
+
+	log_warn("a target with the same identity does not answer, so the prune keeps the backups that were written to "
+		 "it",
+		LOG_S("target", task->work.request.target));
+	release_claim(task);
+	if (task->held)
+		answer(task);
+	if (task->automatic && target != NULL)
+		start_retention(task->node, target, task->may_delegate);
+}
+
+static void limit_twin_wait(struct task *task)
+{
+	const uint64_t now_ns = node_now_ns(task->node);
+	enum twin_read reading = TWIN_READ_READING;
+
+	if (task->work.twin_read != reading)
+		task->twin_ns = 0;
+	else if (task->twin_ns == 0)
+		task->twin_ns = now_ns;
+	else if (now_ns >= task->twin_ns + TWIN_WAIT_NS &&
+		 atomic_compare_exchange_strong(&task->work.twin_read, &reading, TWIN_READ_ABANDONED))
+		abandon_prune(task);
+	if (!is_abandoned(task))
+		node_wake(task->node, SERVICE_ID(backup_targets), now_ns + HOLD_NS);
+}
+
 /* Returns when to look at the task again. */
 static uint64_t step(struct task **slot)
 {
@@ -640,6 +695,13 @@ static uint64_t step(struct task **slot)
 	uint64_t now_ns = node_now_ns(task->node);
 	bool forgotten = !task->automatic && now_ns >= task->asked_ns + FORGET_NS;
 
+	if (task->state == TASK_RUNNING && task->work.twin_count > 0)
+		limit_twin_wait(task);
+	if (is_abandoned(task)) {
+		if (task->state == TASK_ENDED)
+			task_free(slot);
+		return UINT64_MAX;
+	}
 	if (task->state == TASK_AWAITS_KEY && !forgotten)
 		try_start(task, bytes_of(NULL, 0));
 	if (task->state == TASK_AWAITS_CLAIM && !forgotten)

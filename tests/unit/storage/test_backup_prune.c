@@ -107,7 +107,8 @@ static bool is_dismissed(struct backup_store *other, uint64_t target, uint64_t l
 		.twins = twins,
 		.twin_count = 1 };
 
-	backup_twin_dismiss_if_separate(store, target, &twin, &request);
+	if (backup_twin_has_left_data(store, target, &twin, request.cluster))
+		backup_twin_dismiss_if_separate(store, &twin, &request);
 	assert_int_equal(request.stream_count, request.twin_count);
 	return request.twin_count == 0;
 }
