@@ -61,16 +61,53 @@ static bool in_scope(const struct access_filter *filter, uint64_t policy)
 	return scope_end_us(filter, policy) != 0;
 }
 
+void access_filter_add_to_scope(struct access_filter *filter, uint64_t policy, uint64_t until_us)
+{
+	uint32_t at = 0;
+
+	while (at < filter->scope_count && filter->scope[at].id != policy)
+		at++;
+	if (at == sizeof(filter->scope) / sizeof(filter->scope[0]))
+		return;
+	if (at == filter->scope_count || filter->scope[at].until_us < until_us)
+		filter->scope[at] = (struct scoped_policy){ policy, until_us };
+	filter->scope_count += at == filter->scope_count;
+}
+
 struct gap {
 	const char *reason, *what;
 	uint64_t from_us, until_us; /* 0: unbounded. */
 };
+
+struct outside_gap {
+	struct log_source *source;
+	uint64_t policy;
+	struct gap gap;
+	char *what; /* Owns the text of `gap.what`. */
+};
+
+/* The scope may yet grow by this policy. */
+static void keep_outside_gap(const struct log_search *search, struct gap gap)
+{
+	struct access_query *query = search->query;
+
+	if (!ARRAY_APPEND(query->outside_gaps, query->outside_gap_count,
+		    (struct outside_gap){ .source = search->source, .policy = search->policy, .gap = gap }))
+		abort();
+	struct outside_gap *kept = &query->outside_gaps[query->outside_gap_count - 1];
+
+	kept->gap.what = kept->what = strdup(gap.what);
+	if (kept->what == NULL)
+		abort();
+}
 
 static void add_gap(const struct log_search *search, struct gap gap)
 {
 	const struct access_filter *filter = &search->query->filter;
 	const uint64_t end_us = scope_end_us(filter, search->policy);
 
+	if (end_us == 0 && search->source != NULL)
+		keep_outside_gap(search, gap);
 	if (end_us != UINT64_MAX && (gap.until_us == 0 || gap.until_us > end_us))
 		gap.until_us = end_us;
 	if (gap.until_us == 0 && search->query->ancestor != NULL)
@@ -368,6 +405,22 @@ static bool search_log(struct access_query *query, struct log_source *source, co
 	return true;
 }
 
+static void on_ledger_record(void *arg, const struct chain *chain, const struct ledger_record *record,
+	struct bytes encoded, const struct ledger_position *behind)
+{
+	struct access_query *query = arg;
+
+	(void)chain, (void)encoded, (void)behind;
+	forgotten_moves_add(&query->forgotten, query->map, record);
+}
+
+/* Only the scope of a key or subject depends on bindings. */
+static void find_forgotten_moves(struct access_query *query, const struct chain *chain)
+{
+	if (query->filter.scope_count > 0 && query->filter.policy == 0)
+		chain_records(chain, on_ledger_record, query);
+}
+
 /* Whether a certificate in the ledger made the signature. If its CA is unknown, that is a gap, and signature_valid
  * stays false. */
 static bool is_signed_in(struct chain *chain, struct log_search *search, struct bytes text, struct bytes signature)
@@ -415,6 +468,8 @@ static bool verify_signature(struct log_search *search)
 	if (read && !is_signed_in(&chain, search, text, signature))
 		add_finding(
 			search, "signature", "the head in meta is not signed by a certificate in the node's ledger");
+	if (read)
+		find_forgotten_moves(query, &chain);
 	chain_free(&chain);
 	return read;
 }
@@ -550,6 +605,8 @@ static bool verify_index(struct log_search *node, const struct log_index *index)
 
 	const bool is_signed = result == ARCHIVE_READ && is_signed_in(&chain, node, log_index_text(index, digest),
 								 bytes_of(index->signature, index->signature_size));
+	if (result == ARCHIVE_READ)
+		find_forgotten_moves(node->query, &chain);
 	chain_free(&chain);
 	if (result == ARCHIVE_DAMAGED)
 		add_finding(node, "damaged", source->why);
@@ -724,6 +781,31 @@ void access_query_note_earlier(struct access_query *query)
 			json_string("records from before the subject binding name no subject; search for its keys"));
 	}
 	query->earlier_records = 0;
+}
+
+/* A key may have been moved several times, so this repeats until the scope stops growing. */
+void access_query_widen_scope(struct access_query *query)
+{
+	struct access_filter *filter = &query->filter;
+	const struct forgotten_moves *moves = &query->forgotten;
+
+	for (uint32_t known = 0; known != filter->scope_count;) {
+		known = filter->scope_count;
+		for (size_t i = 0; i < moves->count; i++)
+			if (in_scope(filter, moves->at[i].target))
+				access_filter_add_to_scope(filter, moves->at[i].source, moves->at[i].until_us);
+	}
+	for (size_t i = 0; i < query->outside_gap_count; i++) {
+		const struct outside_gap kept = query->outside_gaps[i];
+
+		if (in_scope(filter, kept.policy))
+			add_gap(&(struct log_search){ query, kept.source, .policy = kept.policy }, kept.gap);
+		free(kept.what);
+	}
+	free(query->outside_gaps);
+	query->outside_gaps = NULL;
+	query->outside_gap_count = 0;
+	forgotten_moves_clear(&query->forgotten);
 }
 
 /* Meta keeps only so many versions. Before the oldest, the log is known to have been on only since it has blocks. */

@@ -5,6 +5,7 @@
 #include "client/view/access_records.h"
 #include "policy/map/earlier_bindings.h"
 #include "tools/audit/archive.h"
+#include "tools/audit/forgotten_moves.h"
 
 struct access_filter {
 	bool by_key, by_subject;
@@ -18,7 +19,7 @@ struct access_filter {
 	struct scoped_policy {
 		uint64_t id;
 		uint64_t until_us; /* When the key left it; UINT64_MAX if it has not. */
-	} scope[2 * SUBJECT_HOMES_MAX];
+	} scope[MAP_POLICIES_MAX];
 	uint32_t scope_count;
 	struct earlier_bindings earlier; /* Of the subject. Records from that time do not name it. */
 };
@@ -68,6 +69,10 @@ struct access_query {
 	size_t start_count;
 	struct log_start *handovers; /* When nodes that were read had handed over their logs. Freed with `starts`. */
 	size_t handover_count;
+	/* From the nodes that were read in this cluster. access_query_widen_scope() frees both. */
+	struct forgotten_moves forgotten;
+	struct outside_gap *outside_gaps; /* Of policies outside the scope. */
+	size_t outside_gap_count;
 	json_t *logs, *gaps, *findings; /* Arrays. */
 };
 
@@ -92,10 +97,14 @@ bool source_is_encrypted(const char *directory); /* Whether any access log in th
 int source_identify(const struct invocation *invocation, const char *directory, uint64_t *incarnation);
 
 /* access_query.c */
+void access_filter_add_to_scope(struct access_filter *filter, uint64_t policy, uint64_t until_us);
 /* Searches the node or its copy. If that is not possible it sets source->unread, and the next call has to follow. */
 void access_query_search(struct access_query *query, struct log_source *source);
 /* Searches what the node has archived, and adds the rest of its time as gaps. */
 void access_query_search_archive(struct access_query *query, struct log_source *source, struct archive *archive);
+/* After all nodes were searched: adds the policies that a forgotten binding change may have moved the key from to the
+ * scope, and their gaps to the answer. */
+void access_query_widen_scope(struct access_query *query);
 void access_query_note_unlogged(struct access_query *query); /* Adds the periods in which the scope had no log. */
 void access_query_note_earlier(struct access_query *query);  /* Adds the gaps that `earlier_records` shows. */
 /* Adds a gap that concerns all nodes and policies of the cluster. `from_us` may be 0. */

@@ -60,19 +60,6 @@ static int parse_filter(const struct invocation *invocation, struct access_query
 	return code;
 }
 
-static void add_to_scope(struct access_filter *filter, uint64_t policy, uint64_t until_us)
-{
-	uint32_t at = 0;
-
-	while (at < filter->scope_count && filter->scope[at].id != policy)
-		at++;
-	if (at == sizeof(filter->scope) / sizeof(filter->scope[0]))
-		return;
-	if (at == filter->scope_count || filter->scope[at].until_us < until_us)
-		filter->scope[at] = (struct scoped_policy){ policy, until_us };
-	filter->scope_count += at == filter->scope_count;
-}
-
 /* The policies that can hold the key, and those that a binding change which the map remembers has moved it from. */
 static void scope_to_key(const struct cluster_map *map, struct bytes key, struct access_filter *filter)
 {
@@ -82,15 +69,16 @@ static void scope_to_key(const struct cluster_map *map, struct bytes key, struct
 	if (binding == NULL)
 		return;
 	if (binding->subject == SUBJECT_NONE)
-		add_to_scope(filter, binding->policy, UINT64_MAX);
+		access_filter_add_to_scope(filter, binding->policy, UINT64_MAX);
 	for (unsigned i = 0; binding->subject != SUBJECT_NONE && i < binding->among_count; i++)
-		add_to_scope(filter, binding->among[i], UINT64_MAX);
+		access_filter_add_to_scope(filter, binding->among[i], UINT64_MAX);
 	for (const struct map_operation *at = map->operations; at < map->operations + map->operation_count; at++) {
 		if (at->kind != OPERATION_BINDING || at->state == OPERATION_FAILED || at->keys == 0 ||
 			!map_operation_has(map, at, key))
 			continue;
 		for (unsigned i = 0; i < at->source_count; i++)
-			add_to_scope(filter, at->sources[i], at->state == OPERATION_DONE ? at->ended_us : UINT64_MAX);
+			access_filter_add_to_scope(
+				filter, at->sources[i], at->state == OPERATION_DONE ? at->ended_us : UINT64_MAX);
 	}
 }
 
@@ -145,7 +133,7 @@ static int resolve_filter(struct access_query *query)
 		return EXIT_NOT_FOUND;
 	filter->policy = policy != NULL ? policy->id : UINT64_MAX;
 	filter->scope_count = 0;
-	add_to_scope(filter, filter->policy, UINT64_MAX);
+	access_filter_add_to_scope(filter, filter->policy, UINT64_MAX);
 	return EXIT_OK;
 }
 
@@ -331,6 +319,7 @@ static bool any_policy_logs(const struct cluster_map *map)
 
 static void note_holes(struct access_query *query)
 {
+	access_query_widen_scope(query);
 	access_query_note_gap(
 		query, "decommissioned", "meta forgets older removed nodes", 0, audit_forgotten_us(query->map));
 	access_query_note_unlogged(query);

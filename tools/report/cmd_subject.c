@@ -157,7 +157,7 @@ static void note_earlier_bindings(struct subject_report *command)
 			"in this time.");
 }
 
-/* The search of the access logs knows a deleted policy only from an operation that the map remembers. A home cannot be
+/* The search of the access logs knows a deleted policy only if a binding change moved keys from it. A home cannot be
  * deleted, so such a policy matters only if an earlier binding led to it. */
 static void note_deleted_policies(struct subject_report *command)
 {

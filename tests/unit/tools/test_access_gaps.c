@@ -11,6 +11,7 @@
 #define add_finding chain_add_finding /* Both files have one. */
 #include "tools/audit/chain.c"
 #undef add_finding
+#include "tools/audit/forgotten_moves.c"
 #include "tools/cli/advice.c"
 #include "tools/cli/errors.c"
 #include "tools/cli/output.c"
@@ -108,6 +109,7 @@ static int set_up(void **state)
 static int tear_down(void **state)
 {
 	(void)state;
+	access_query_widen_scope(&f.query); /* Frees the gaps outside the scope. */
 	json_decref(f.query.logs);
 	json_decref(f.query.gaps);
 	json_decref(f.query.findings);
@@ -273,6 +275,44 @@ static void test_a_deleted_policy_may_have_had_no_log(void **state)
 	assert_int_equal(json_array_size(f.query.gaps), 2);
 }
 
+/* The ledger of a node whose replica of policy `own` has exchanged keys with policy `other` at 200 s. */
+static void record_move(uint8_t kind, uint64_t own, uint64_t other, uint64_t operation)
+{
+	const struct ledger_record records[] = { { .kind = LEDGER_CREATED, .shard = 100 + own, .policy = own },
+		{ .kind = kind, .time_us = AT(200), .shard = 100 + own, .policy = other, .last = operation } };
+
+	for (unsigned i = 0; i < 2; i++)
+		on_ledger_record(&f.query, NULL, &records[i], bytes_of(NULL, 0), NULL);
+}
+
+static void test_the_source_of_a_forgotten_binding_change_has_gaps(void **state)
+{
+	enum { PRESENT = 20, DELETED, UNRELATED, FORGOTTEN = 30, REMEMBERED };
+	static struct map_operation newest = { .id = REMEMBERED, .started_us = AT(450) };
+
+	(void)state;
+	f.map.operations = &newest;
+	f.map.operation_count = f.map.operation_max = 1;
+	access_filter_add_to_scope(&f.query.filter, PRESENT, UINT64_MAX);
+	access_query_search_archive(&f.query, &f.source, &f.archive);
+	record_move(LEDGER_KEYS_TAKEN, PRESENT, POLICY, REMEMBERED);
+	record_move(LEDGER_KEYS_TAKEN, PRESENT, POLICY, 0); /* A subject's move. */
+	record_move(LEDGER_KEYS_SENT, PRESENT, POLICY, FORGOTTEN);
+	record_move(LEDGER_KEYS_TAKEN, UNRELATED, POLICY, FORGOTTEN);
+	access_query_widen_scope(&f.query);
+	access_query_note_unlogged(&f.query);
+	assert_int_equal(json_array_size(f.query.gaps), 0);
+
+	access_query_search_archive(&f.query, &f.source, &f.archive);
+	record_move(LEDGER_KEYS_SENT, POLICY, DELETED, FORGOTTEN - 1);
+	record_move(LEDGER_KEYS_TAKEN, PRESENT, DELETED, FORGOTTEN);
+	access_query_widen_scope(&f.query);
+	assert_gap(1, "decommissioned", AT(400), AT(450));
+	json_array_clear(f.query.gaps);
+	access_query_note_unlogged(&f.query);
+	assert_gap(1, "off", 0, AT(450));
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -289,6 +329,7 @@ int main(void)
 		TEST(test_forgotten_versions_may_have_had_no_log),
 		TEST(test_level_4_reports_only_versions_that_were_forgotten),
 		TEST(test_a_deleted_policy_may_have_had_no_log),
+		TEST(test_the_source_of_a_forgotten_binding_change_has_gaps),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
