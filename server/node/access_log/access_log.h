@@ -27,7 +27,7 @@ void access_log_alias_found(struct pending *pending, struct bytes value);
 struct own_step {
 	uint64_t policy;
 	const char *principal;
-	struct bytes parts;   /* Each deletion of a user's key is recorded. */
+	struct bytes parts;   /* Each deletion of a user's key or an alias is recorded. */
 	uint8_t action;	      /* enum log_action: what it does to the subject as a whole; or 0. */
 	struct bytes subject; /* Its name. */
 };

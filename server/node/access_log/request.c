@@ -346,7 +346,7 @@ bool access_log_own_step(struct node *node, struct pending *pending, const struc
 		keys[request.count++] = describe_key(map, request.log, step->subject, step->action);
 	for (unpack_init(&parts, step->parts); txn_part_next(&parts, &part);) {
 		assert(request.count < REQUEST_KEYS_MAX);
-		if (part.kind == TXN_DELETE && !key_is_internal(part.key))
+		if (part.kind == TXN_DELETE && (!key_is_internal(part.key) || key_is_alias_row(part.key)))
 			keys[request.count++] = describe_key(map, request.log, part.key, ACTION_DELETE);
 	}
 	if (request.count == 0)

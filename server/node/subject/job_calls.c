@@ -109,7 +109,10 @@ static void propose(struct job *job, struct job_call *call, const struct subject
 			.name = buffer_bytes(serves_feeds(job) ? job->name : NULL),
 			.version_floor =
 				job->progress.phase == JOB_RELEASE || serves_feeds(job) ? job->answer_version : 0 } };
-	subject_propose(node, job->runner->hosted, &origin, &command);
+	if (job->progress.only_aliases) /* Other jobs have one access record, for the subject as a whole. */
+		subject_propose_deletion(node, job->runner->hosted, &origin, &command);
+	else
+		subject_propose(node, job->runner->hosted, &origin, &command);
 	buffer_unref(body);
 }
 

@@ -1,11 +1,13 @@
 /* Takes one step of a subject's job at the directory or a destination: checks the request against this node's map,
  * reads the entry or marker, and proposes what replication/subject/step.h decides. */
+#include "policy/access_log/record.h"
 #include "policy/map/awaited.h"
 #include "policy/map/reach.h"
 #include "replication/subject/step.h"
 
 #include "base/time_units.h"
 #include "replication/group/hlc.h"
+#include "server/node/access_log/access_log.h"
 #include "server/node/ledger/moved_rows.h"
 #include "server/node/residency.h"
 #include "server/node/subject/runner.h"
@@ -63,12 +65,21 @@ static void step_proposed(
 
 static const struct pending_type step_type = { .kind = PENDING_INTERNAL, .proposed = step_proposed };
 
-void subject_propose(
-	struct node *node, struct hosted *hosted, const struct step_origin *origin, const struct command *command)
+/* A deletion that fails is repeated, so it gets no access record. */
+static void deletion_proposed(
+	struct node *node, struct hosted *hosted, struct pending *pending, const struct driver_outcome *outcome)
 {
-	uint64_t token;
-	struct pending *pending = pending_take(node, &step_type, &token);
+	pending_answered(pending,
+		outcome->status == STATUS_OK || status_maybe_applied(outcome->status) ? outcome->status : STATUS_BUSY);
+	step_proposed(node, hosted, pending, outcome);
+}
 
+static const struct pending_type deletion_type = { .kind = PENDING_INTERNAL, .proposed = deletion_proposed };
+
+/* Without a slot, the origin is told to try again. */
+static void propose_in(struct node *node, struct hosted *hosted, const struct step_origin *origin,
+	const struct command *command, struct pending *pending, uint64_t token)
+{
 	assert(txn_check_copy(command->value) == STATUS_OK);
 	if (pending == NULL) {
 		send_reply(node, origin->node,
@@ -81,6 +92,32 @@ void subject_propose(
 	pending->status = (uint8_t)origin->answer;
 	driver_propose(hosted->driver, command, 0, token, node_time(node));
 	node_touch(node, hosted);
+}
+
+void subject_propose(
+	struct node *node, struct hosted *hosted, const struct step_origin *origin, const struct command *command)
+{
+	uint64_t token = 0;
+	struct pending *pending = pending_take(node, &step_type, &token);
+
+	propose_in(node, hosted, origin, command, pending, token);
+}
+
+void subject_propose_deletion(
+	struct node *node, struct hosted *hosted, const struct step_origin *origin, const struct command *command)
+{
+	const struct own_step step = {
+		.policy = hosted->policy, .principal = LOG_PRINCIPAL_ERASURE, .parts = command->value
+	};
+	uint64_t token = 0;
+	struct pending *pending = pending_take(node, &deletion_type, &token);
+
+	assert(origin->answer == STATUS_OK);
+	if (pending != NULL && !access_log_own_step(node, pending, &step)) {
+		pending_release(node, pending);
+		pending = NULL;
+	}
+	propose_in(node, hosted, origin, command, pending, token);
 }
 
 void subject_marker_pack(const struct node *node, const struct hosted *hosted, struct bytes key,

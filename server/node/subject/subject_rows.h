@@ -30,6 +30,10 @@ struct step_origin {
 /* Proposes a transaction; the outcome is sent as a MESSAGE_SUBJECT_REPLY. */
 void subject_propose(
 	struct node *node, struct hosted *hosted, const struct step_origin *origin, const struct command *command);
+/* The same, and the access log records its deletions as those of a deferred erasure. The outcome is BUSY while the log
+ * cannot take records. */
+void subject_propose_deletion(
+	struct node *node, struct hosted *hosted, const struct step_origin *origin, const struct command *command);
 void subject_marker_pack(const struct node *node, const struct hosted *hosted, struct bytes key,
 	const struct subject_marker *marker, struct packer *parts);
 /* Encodes the erasure record for an outbox row in this replica of a home. */
