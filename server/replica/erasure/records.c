@@ -62,6 +62,23 @@ enum status driver_record_find(const struct driver *driver, struct hash128 id, s
 	return status;
 }
 
+enum status driver_record_find_low(const struct driver *driver, uint64_t low)
+{
+	uint8_t memory[INDEX_KEY_SIZE];
+	struct bytes prefix = index_key((struct hash128){ .low = low }, memory), key, value;
+	struct engine_iter *iter;
+
+	prefix.size -= sizeof(uint64_t);
+	enum status status =
+		engine_iter_open(driver_engine(driver), ENGINE_SPACE_MARKS, prefix, bytes_of(NULL, 0), &iter);
+
+	if (status != STATUS_OK)
+		return status;
+	status = engine_iter_next(iter, &key, &value);
+	engine_iter_close(iter);
+	return status == STATUS_END ? STATUS_NOT_FOUND : status;
+}
+
 /* --- the state ---------------------------------------------------------------------------------------------- */
 
 static void put_state(const struct shard_records *records, struct engine_batch *batch)

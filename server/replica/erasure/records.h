@@ -28,5 +28,7 @@ struct record_found {
 };
 /* The record with this ID that was added last. NOT_FOUND if there is none. */
 enum status driver_record_find(const struct driver *driver, struct hash128 id, struct record_found *found) MUST;
+/* OK if the ID of some record has this lower half, and NOT_FOUND if none has. */
+enum status driver_record_find_low(const struct driver *driver, uint64_t low) MUST;
 
 #endif

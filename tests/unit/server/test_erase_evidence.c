@@ -1152,6 +1152,16 @@ static void unread_records_count_only_while_old_ones_remain(void **state)
 	assert_true(old_records_may_have(driver, name));
 	apply("near", (struct command){ .kind = COMMAND_RECORDS, .value = pack_result(&packer) });
 	assert_false(old_records_may_have(driver, name));
+
+	/* An older client's record follows all those new ones. */
+	const uint64_t count = driver_records(driver)->count;
+
+	begin_poll(ERASE_KEY, "a/late", "a/late");
+	asked.query.level5 = false;
+	settle();
+	assert_int_equal(driver_records(driver)->count, count + 1);
+	assert_true(old_records_may_have(driver, hash_keyed(bytes_text("a/late"), map()->hash_secret)));
+	assert_false(old_records_may_have(driver, name));
 }
 
 static void a_pruned_record_leaves_the_index_of_a_later_one(void **state)

@@ -239,6 +239,9 @@ static struct buffer *records_of(const struct node *node, const struct erase_pol
 		record.item = items[i];
 		if (poll->query.level5)
 			old_records_pack_new(&record, poll->encoded, &packer);
+		else if (erase_is_of_keys(poll->request.kind) &&
+			 map_feature(node_map_in_force(node), FEATURE_ERASE_FOUND))
+			old_records_pack_indexed(&record, poll->encoded, &packer);
 		else
 			erasure_record_pack(&record, poll->encoded, &packer);
 	}

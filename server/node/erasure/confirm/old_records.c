@@ -9,19 +9,43 @@
 
 static const uint32_t NEW_TAG = 0x4c564c35; /* The upper 32 bits of a new record's ID. Shards store it. */
 
-void old_records_pack_new(const struct exclusion_record *record, struct bytes salt, struct packer *rows)
+/* The lower half of the ID of an old client's record at level 5. No other ID of the name has it. Shards store it. */
+static uint64_t low_of_old_client(struct hash128 name)
 {
-	uint8_t memory[RECORD_ROW_SIZE_MAX];
+	return name.low ^ NEW_TAG;
+}
+
+/* The result borrows from `memory`. */
+static struct record_row salted_row(
+	const struct exclusion_record *record, struct bytes salt, uint8_t memory[RECORD_ROW_SIZE_MAX])
+{
 	struct record_row row = { 0 };
 	struct unpacker unpacker;
 	struct packer packer;
 
-	pack_init(&packer, memory, sizeof(memory));
+	pack_init(&packer, memory, RECORD_ROW_SIZE_MAX);
 	erasure_record_pack(record, salt, &packer);
 	unpack_init(&unpacker, pack_result(&packer));
 	[[maybe_unused]] const bool decoded = record_row_next(&unpacker, &row);
 
 	assert(decoded);
+	return row;
+}
+
+void old_records_pack_indexed(const struct exclusion_record *record, struct bytes salt, struct packer *rows)
+{
+	uint8_t memory[RECORD_ROW_SIZE_MAX];
+	struct record_row row = salted_row(record, salt, memory);
+
+	row.id.low = low_of_old_client(record->item.hash);
+	record_row_encode(&row, rows);
+}
+
+void old_records_pack_new(const struct exclusion_record *record, struct bytes salt, struct packer *rows)
+{
+	uint8_t memory[RECORD_ROW_SIZE_MAX];
+	struct record_row row = salted_row(record, salt, memory);
+
 	row.id.high = (uint64_t)NEW_TAG << 32 | (uint32_t)row.id.high;
 	record_row_encode(&row, rows);
 }
@@ -48,7 +72,7 @@ static bool search(struct engine_iter *iter, struct hash128 name)
 		unpack_init(&unpacker, value);
 		if (!record_row_next(&unpacker, &row) || !exclusion_record_decode(row.body, &record))
 			return true;
-		if (row.id.high >> 32 == NEW_TAG) {
+		if (row.id.high >> 32 == NEW_TAG || row.id.low == low_of_old_client(record.item.hash)) {
 			has_new = true;
 		} else if (is_old(&row, &record.item)) {
 			if (hash128_equal(record.item.hash, name))
@@ -63,6 +87,8 @@ bool old_records_may_have(const struct driver *driver, struct hash128 name)
 {
 	struct engine_iter *iter;
 
+	if (driver_record_find_low(driver, low_of_old_client(name)) != STATUS_NOT_FOUND)
+		return true;
 	if (engine_iter_open(driver_engine(driver), ENGINE_SPACE_MARKS, bytes_text(RECORD_KEY_PREFIX),
 		    bytes_of(NULL, 0), &iter) != STATUS_OK)
 		return true;

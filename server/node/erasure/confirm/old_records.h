@@ -12,8 +12,12 @@ enum { OLD_RECORDS_READ_MAX = 512 };
 
 /* Like erasure_record_pack(), with the tag. */
 void old_records_pack_new(const struct exclusion_record *record, struct bytes salt, struct packer *rows);
-/* Whether the replica has an old record of the name. It reads the first OLD_RECORDS_READ_MAX records, since the old
- * ones precede the new. If there are more, it returns true unless those read include a new record and no old one. */
+/* Like erasure_record_pack(), for an older client's erasure in a level 5 cluster. That record does not tell what was
+ * found either, and may follow any number of new ones, so half of its ID is derived from the name. */
+void old_records_pack_indexed(const struct exclusion_record *record, struct bytes salt, struct packer *rows);
+/* Whether the replica has an indexed or old record of the name. For the old ones it reads the first
+ * OLD_RECORDS_READ_MAX records, since they precede the others unless they came from another shard. If there are more,
+ * it returns true unless those read include a newer record and no old one. */
 bool old_records_may_have(const struct driver *driver, struct hash128 name);
 
 #endif
