@@ -270,17 +270,17 @@ static int approve_current(struct session *session)
 {
 	struct node_rules *nodes = signing_ask_nodes(session);
 	struct cluster_map *rejected = rejected_rules_fetch(session, nodes);
-	const char *fix =
-		rejected != NULL ? "to approve the rejected rules shown above, pass --force" : UNCONFIRMED_FIX;
+	const bool forced = flag_given(session->invocation, "force");
+	const char *fix = rejected != NULL ? "to approve the rejected rules shown above, pass --force and --confirm ID"
+					   : UNCONFIRMED_FIX;
 	struct change_answer answer;
 
-	if (rejected != NULL)
+	if (rejected != NULL && !forced)
 		rejected_rules_print(stderr, session->map, rejected);
 	int code = check_answers(session, nodes, "nothing was approved", fix);
 
-	if (code == EXIT_OK && rejected != NULL && flag_given(session->invocation, "force") &&
-		!cluster_map_copy(rejected, session->map))
-		abort();
+	if (code == EXIT_OK && rejected != NULL && forced && !rejected_rules_adopt(session, rejected))
+		code = rejected_rules_refuse(session, rejected, "nothing was approved", "policy approve --current");
 	free(rejected);
 	free(nodes);
 	if (code == EXIT_OK)

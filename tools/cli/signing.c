@@ -108,21 +108,30 @@ static bool is_forced(const struct change *change)
 	return change->kind == CHANGE_SIGNING && change->signing.sequence != 0;
 }
 
-static void take_rejected_map(struct session *session, const struct node_rules *nodes)
+/* Rules that nodes reject, and that --confirm does not name. */
+struct unadopted {
+	struct cluster_map *map; /* NULL if there are none. */
+	bool all_reject;	 /* No node is about to verify them, so waiting is of no use. */
+};
+
+static void take_rejected_map(struct session *session, const struct node_rules *nodes, struct unadopted *unadopted)
 {
+	const struct cluster_map *map = session->map;
 	struct cluster_map *rejected = rejected_rules_fetch(session, nodes);
 
-	if (rejected == NULL)
+	if (rejected == NULL || rejected_rules_adopt(session, rejected)) {
+		free(rejected);
 		return;
-	rejected_rules_print(stderr, session->map, rejected);
-	if (!cluster_map_copy(rejected, session->map))
-		abort();
-	free(rejected);
+	}
+	*unadopted = (struct unadopted){ .map = rejected, .all_reject = true };
+	for (uint32_t i = 0; i < map->node_count; i++)
+		if (signing_node_counts(map, i) && (!nodes[i].answered || nodes[i].agreement != RULES_NODE_REJECTS))
+			unadopted->all_reject = false;
 }
 
 /* The node that usually answers may be stuck on old rules. The new map is verified like any other. If every node is
- * stuck, a forced signature is for the map that they reject. */
-static int refresh_from_newest(struct session *session, bool forced)
+ * stuck, a forced signature is for the map that they reject, provided that --confirm names it. */
+static int refresh_from_newest(struct session *session, bool forced, struct unadopted *unadopted)
 {
 	const struct cluster_map *map = session->map;
 	struct node_rules *nodes = signing_ask_nodes(session);
@@ -134,7 +143,7 @@ static int refresh_from_newest(struct session *session, bool forced)
 		}
 	}
 	if (newest == 0 && forced)
-		take_rejected_map(session, nodes);
+		take_rejected_map(session, nodes, unadopted);
 	free(nodes);
 	if (newest == 0)
 		return EXIT_OK;
@@ -347,15 +356,20 @@ dom_call *signing_send_change(struct session *session, const struct change *chan
 	struct attempt attempt = { .session = session, .change = change };
 	dom_call *call = must(client_change(session->client, change, invocation->timeout_ms));
 	struct wait wait = wait_begin(invocation, invocation->timeout_ms, RETRY_MS);
+	struct unadopted unadopted = { 0 };
 	*code = EXIT_OK;
 	/* The map may lag behind meta's, and another administrator may get there first. */
 	for (bool first = true; call == NULL || has_text(call, META_UNSIGNED) || has_text(call, META_SIGNED_TOO_EARLY);
 		first = false) {
 		if (!first && !wait_for(&wait, "the current rules, to sign the change"))
 			break;
+		free(unadopted.map);
+		unadopted = (struct unadopted){ 0 };
 		*code = session_refresh(session);
 		if (*code == EXIT_OK && !first)
-			*code = refresh_from_newest(session, is_forced(change));
+			*code = refresh_from_newest(session, is_forced(change), &unadopted);
+		if (unadopted.all_reject)
+			break;
 		if (*code == EXIT_OK && !meta_may_need_signature(session->map, change))
 			continue;
 		if (call != NULL)
@@ -368,10 +382,16 @@ dom_call *signing_send_change(struct session *session, const struct change *chan
 			break;
 	}
 	wait_end(&wait);
-	if (call == NULL)
+	if (unadopted.map != NULL && call != NULL && has_text(call, META_SIGNED_TOO_EARLY)) {
+		*code = rejected_rules_refuse(session, unadopted.map, "the rules were not signed", "rules sign");
+		dom_call_free(call);
+		call = NULL;
+	} else if (call == NULL) {
 		*code = fail(invocation, attempt.code, "the change was not signed", attempt.fix, "%s", attempt.reason);
-	else if (attempt.unconfirmed > 0 && !invocation->quiet)
+	} else if (attempt.unconfirmed > 0 && !invocation->quiet) {
 		(void)fprintf(stderr, "warning: %u unreachable or fenced node(s) did not confirm the previous rules\n",
 			attempt.unconfirmed);
+	}
+	free(unadopted.map);
 	return call;
 }

@@ -27,7 +27,8 @@ static const struct command commands[] = {
 		.summary = "sign the current rules again with your certificate",
 		.detail =
 			"Run it before you revoke the last signer's certificate. With --force, nodes accept the rules\n"
-			"whichever ones they verified before, so review them first.",
+			"whichever ones they verified before, so review them first. Rules that every node rejects\n"
+			"also need --confirm with the ID that `domctl rules status` shows.",
 		.example = "domctl rules sign",
 		.flags = FLAGS(&flag_force_signing),
 		.kind = "ChangeResult",
