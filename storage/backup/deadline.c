@@ -148,7 +148,10 @@ static enum status load_backup_interval(struct backup_store *store, const struct
 	*interval_s = map != NULL ? backup_interval_of(&map->backup, catalog) : NO_INTERVAL;
 	backup_rules_free(map);
 	buffer_unref(encoded);
-	return status == STATUS_CORRUPT || status == STATUS_UNSUPPORTED ? STATUS_OK : status;
+	if (status == STATUS_CORRUPT || status == STATUS_UNSUPPORTED || status == STATUS_DENIED ||
+		status == STATUS_TOO_LARGE)
+		return STATUS_OK;
+	return status;
 }
 
 static enum status find_live_ancestors(struct backup_store *store, const struct backup_key *catalog,

@@ -176,6 +176,33 @@ static void test_a_deadline_waits_for_the_next_backup_of_an_ancestor_without_arc
 	assert_string_equal(holders_at(60), "");
 }
 
+static enum status fail_to_read_settings(void *status, enum backup_call call, const char *name)
+{
+	const struct backup_name prefix = backup_settings_prefix(parent.cluster);
+
+	return call == BACKUP_CALL_GET && strstr(name, prefix.text) == name ? *(enum status *)status : STATUS_OK;
+}
+
+static void test_a_deadline_keeps_the_backups_of_an_ancestor_with_unreadable_settings(void **state)
+{
+	enum status failures[] = { STATUS_DENIED, STATUS_TOO_LARGE };
+
+	(void)state;
+	stream.cluster[0] = 0xbb;
+	back_up(40, 0);
+	stream.cluster[0] = 0xaa;
+	exclude_as(0xaa, 60);
+	back_up(80, 0);
+	eu.base = eu.verified = 80;
+	memory.fault = fail_to_read_settings;
+	for (size_t i = 0; i < sizeof(failures) / sizeof(failures[0]); i++) {
+		memory.fault_arg = &failures[i];
+		prune_by_deadline(5000, NULL);
+		assert_int_equal(pruned.objects, 0);
+		assert_problem("bb000000-40 is of an earlier cluster that may still run");
+	}
+}
+
 static void test_a_deadline_keeps_what_an_idle_ancestor_scanned_after_its_erasure(void **state)
 {
 	(void)state;
@@ -256,6 +283,9 @@ int main(void)
 			test_a_deadline_leaves_an_ancestor_that_still_archives, set_up_deadline, tear_down),
 		cmocka_unit_test_setup_teardown(
 			test_a_deadline_waits_for_the_next_backup_of_an_ancestor_without_archive, set_up_deadline,
+			tear_down),
+		cmocka_unit_test_setup_teardown(
+			test_a_deadline_keeps_the_backups_of_an_ancestor_with_unreadable_settings, set_up_deadline,
 			tear_down),
 		cmocka_unit_test_setup_teardown(test_a_deadline_keeps_what_an_idle_ancestor_scanned_after_its_erasure,
 			set_up_deadline, tear_down),
