@@ -69,14 +69,19 @@ static bool manifest_differs(
 	       !heads_equal(&before, &there) && read_head(store, name.text, &after) && heads_equal(&before, &after);
 }
 
-static bool is_separate(struct backup_store *store, const struct backup_twin *twin, const struct backup_prune *request)
+static bool is_separate(struct backup_store *store, const struct backup_twin *twin, const struct backup_prune *request,
+	atomic_uint *reads)
 {
 	if (!has_identity(twin->store))
 		return false;
+	++*reads;
 	bool differs = manifest_differs(store, twin->store, request->cluster, twin->last_backup);
 
-	for (size_t i = 0; i < request->last_backup_count && !differs; i++)
+	++*reads;
+	for (size_t i = 0; i < request->last_backup_count && !differs; i++) {
 		differs = manifest_differs(store, twin->store, request->cluster, request->last_backups[i]);
+		++*reads;
+	}
 	return differs && has_identity(twin->store) && has_identity(store);
 }
 
@@ -99,9 +104,12 @@ bool backup_twin_has_left_data(struct backup_store *store, uint64_t target, cons
 }
 
 void backup_twin_dismiss_if_separate(
-	struct backup_store *store, const struct backup_twin *twin, struct backup_prune *request)
+	struct backup_store *store, const struct backup_twin *twin, struct backup_prune *request, atomic_uint *reads)
 {
-	if (!is_separate(store, twin, request))
+	const bool separate = is_separate(store, twin, request, reads);
+
+	++*reads;
+	if (!separate)
 		return;
 	remove_id(request->twins, &request->twin_count, twin->target);
 	for (size_t i = 0; i < twin->stream_count; i++)

@@ -20,8 +20,9 @@ struct backup_twin {
 bool backup_twin_has_left_data(struct backup_store *store, uint64_t target, const struct backup_twin *twin,
 	const uint8_t cluster[BACKUP_CLUSTER_SIZE]);
 /* If `twin` is proven to be another store than `store`, removes it and its streams from the request. Any failure proves
- * nothing. */
+ * nothing. `reads` rises after each read of the twin, so that another thread can tell a slow twin from one that hangs.
+ */
 void backup_twin_dismiss_if_separate(
-	struct backup_store *store, const struct backup_twin *twin, struct backup_prune *request);
+	struct backup_store *store, const struct backup_twin *twin, struct backup_prune *request, atomic_uint *reads);
 
 #endif

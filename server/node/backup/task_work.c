@@ -510,7 +510,7 @@ static bool dismiss_separate_twins(struct task_work *work)
 		if (!backup_twin_has_left_data(store, work->pruned_target, twin, work->prune.cluster))
 			continue;
 		work->twin_read = reading;
-		backup_twin_dismiss_if_separate(store, twin, &work->prune);
+		backup_twin_dismiss_if_separate(store, twin, &work->prune, &work->twin_reads);
 		if (!atomic_compare_exchange_strong(&work->twin_read, &reading, TWIN_READ_NONE))
 			return false;
 	}

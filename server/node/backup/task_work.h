@@ -33,6 +33,7 @@ struct task_work {
 	struct backup_access *twin_accesses[BACKUP_TARGETS_MAX];
 	unsigned twin_count;
 	_Atomic(enum twin_read) twin_read; /* PRUNE: whether it waits for a twin. */
+	atomic_uint twin_reads;		   /* PRUNE: rises whenever a read of a twin has ended. */
 	struct backup_deadline deadline;   /* An automatic PRUNE of a target that has one. */
 	uint64_t now_us;		   /* Unix time at its start. */
 	struct backup_prune_gate gate;

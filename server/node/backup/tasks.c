@@ -3,8 +3,8 @@
  * A prune that finds a backup to delete starts again under a claim in meta (RP6 in meta's restore/restore.c). The map
  * that shows the claim has every restore that can be running until the claim is released.
  *
- * A prune that waits for a twin for TWIN_WAIT_NS is abandoned, and starts again as a new task. Until the abandoned one
- * has ended, the target's prunes read no twin, and so keep the inherited backups. */
+ * A prune that waits TWIN_WAIT_NS for one read of a twin is abandoned, and starts again as a new task. That task reads
+ * no twin, and so keeps the inherited backups. So do the target's other prunes, until the abandoned one has ended. */
 #include "server/node/backup/tasks.h"
 
 #include <inttypes.h>
@@ -53,7 +53,9 @@ struct task {
 	uint64_t claim_ns;   /* When it began to wait for the claim; later, when the claim was last known to hold. */
 	uint64_t claimed_ns; /* When it last asked meta for the claim. */
 	uint64_t base;	     /* An automatic verification: the full backup that it reads. */
-	uint64_t twin_ns;    /* Since when a prune is known to wait for a twin; 0 if it does not. */
+	uint64_t twin_ns;    /* Since when a prune is known to wait for one read of a twin; 0 if it does not. */
+	unsigned twin_reads; /* The value of work.twin_reads at `twin_ns`. */
+	bool skips_twins;    /* It replaces an abandoned prune, so it must not be abandoned too. */
 	struct task_work work;
 };
 
@@ -301,7 +303,7 @@ static enum status prepare_prune(struct task *task)
 			prune->last_backups[prune->last_backup_count++] = stream->last;
 	}
 	find_twins(state, target, prune);
-	if (!has_abandoned_prune(task->node, target->id))
+	if (!task->skips_twins && !has_abandoned_prune(task->node, target->id))
 		open_twins(task, target);
 	/* Those of all targets, since two targets may have the same URL. */
 	for (uint32_t i = 0; i < state->stream_count; i++)
@@ -656,34 +658,40 @@ static void keep_claim(struct task *task)
 		task->work.gate.open = false;
 }
 
-/* A caller repeats its request after BUSY, which starts the new task. */
+/* A caller repeats its request after BUSY, and then finds the new task. */
 static void abandon_prune(struct task *task)
 {
-	const struct backup_target *target =
-		backup_target_find(&node_map_in_force(task->node)->backup, task->work.pruned_target);
-
 	log_warn("a target with the same identity does not answer, so the prune keeps the backups that were written to "
 		 "it",
 		LOG_S("target", task->work.request.target));
 	release_claim(task);
 	if (task->held)
 		answer(task);
-	if (task->automatic && target != NULL)
-		start_retention(task->node, target, task->may_delegate);
+	struct task *successor = task_new(task->node, &task->work.request);
+
+	if (successor == NULL)
+		return;
+	successor->automatic = task->automatic;
+	successor->may_delegate = task->may_delegate;
+	successor->asked_ns = task->asked_ns;
+	successor->skips_twins = true;
+	try_start(successor, bytes_of(NULL, 0));
 }
 
 static void limit_twin_wait(struct task *task)
 {
 	const uint64_t now_ns = node_now_ns(task->node);
+	const unsigned reads = task->work.twin_reads;
 	enum twin_read reading = TWIN_READ_READING;
 
 	if (task->work.twin_read != reading)
 		task->twin_ns = 0;
-	else if (task->twin_ns == 0)
+	else if (task->twin_ns == 0 || reads != task->twin_reads)
 		task->twin_ns = now_ns;
 	else if (now_ns >= task->twin_ns + TWIN_WAIT_NS &&
 		 atomic_compare_exchange_strong(&task->work.twin_read, &reading, TWIN_READ_ABANDONED))
 		abandon_prune(task);
+	task->twin_reads = reads;
 	if (!is_abandoned(task))
 		node_wake(task->node, SERVICE_ID(backup_targets), now_ns + HOLD_NS);
 }

@@ -106,9 +106,10 @@ static bool is_dismissed(struct backup_store *other, uint64_t target, uint64_t l
 		.last_backup_count = 1,
 		.twins = twins,
 		.twin_count = 1 };
+	atomic_uint reads = 0;
 
 	if (backup_twin_has_left_data(store, target, &twin, request.cluster))
-		backup_twin_dismiss_if_separate(store, &twin, &request);
+		backup_twin_dismiss_if_separate(store, &twin, &request, &reads);
 	assert_int_equal(request.stream_count, request.twin_count);
 	return request.twin_count == 0;
 }
