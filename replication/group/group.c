@@ -326,8 +326,10 @@ static void dispatch(struct group *group, const struct group_event *event, struc
 		recovery_commit_hinted(group);
 		break;
 	case GROUP_RESIGN:
-		if (group->role == GROUP_LEADER)
-			resign(group, group->term, out);
+		if (group->role != GROUP_LEADER)
+			break;
+		group->resigned_term = group->term;
+		resign(group, group->term, out);
 		break;
 	case GROUP_COMMIT_LOG:
 		rebuild_commit_log(group, out);

@@ -96,6 +96,15 @@ static uint64_t backed_off_election_ns(const struct group *group)
 	return group_election_ns(group) << min_u64(failures / 2, DOUBLINGS_MAX);
 }
 
+/* An impaired node lets every other voter try first, but still leads if none of them can. A former leader does not
+ * wait, unless it resigned because it cannot commit: its promise ends first and its log is the longest, so it would
+ * win. */
+static bool campaigns_last(const struct group *group)
+{
+	return liveness_impaired(group->config.liveness, group->config.node) &&
+	       (!group->abdicated || group->resigned_term == group->led_term);
+}
+
 /* soon: the leader is known to be gone; else as long as it takes to be sure, or to have the votes. */
 void election_arm(struct group *group, bool soon)
 {
@@ -104,8 +113,7 @@ void election_arm(struct group *group, bool soon)
 	uint64_t election_ns = backed_off_election_ns(group);
 	soon = soon && group->failover.backed.replica == 0; /* The candidate that it backs goes first. */
 	uint64_t wait = turn_ns(group, election_ns) + (soon ? 0 : max_u64(election_ns, 2 * round_ns(group)));
-	/* An impaired node lets every other voter try first, but still leads if none of them can. */
-	if (liveness_impaired(group->config.liveness, group->config.node) && !group->abdicated)
+	if (campaigns_last(group))
 		wait += 2 * election_ns + 4 * round_ns(group);
 	if (group->role == GROUP_FOLLOWER && quorum_elects(membership_in_force(group), own_set(group)))
 		wait = 0;

@@ -197,6 +197,7 @@ struct group {
 	bool votes_asked, campaign_transfer;
 	uint64_t led_term; /* the last one that this replica led */
 	bool abdicated;	   /* led, and nobody was heard to lead since: it goes on saying so, may it campaign or not */
+	uint64_t resigned_term; /* The last term that it ended by GROUP_RESIGN; 0: none. */
 	member_set votes;
 	uint64_t vote_reply_to; /* a grant that awaits its write; 0: none */
 	struct failover failover;

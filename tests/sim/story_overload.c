@@ -509,6 +509,43 @@ static void play_cut_off_leader(struct world *world)
 	end(world);
 }
 
+/* The leader's turn in an election is the first, and its log the longest. The next voter's log is too short to win. */
+static void play_distant_cut_off_leader(struct world *world)
+{
+	enum { ONE_WAY_MS = 80 };
+
+	begin_at_leader(world, "eu/large");
+	const uint64_t shard = shard_of("eu/large")->id;
+	const struct membership membership =
+		*group_membership(driver_group(node_hosted(play.origin->node, shard)->driver));
+
+	play.origin = world_node_by_id(world, membership.at[0].node);
+	story_name_leader(world, shard, play.origin->id);
+	for (unsigned from = 0; from < WORLD_REGIONS_MAX; from++)
+		for (unsigned to = 0; to < WORLD_REGIONS_MAX; to++)
+			if (from != to)
+				world->delay_ns[from][to] = ONE_WAY_MS * MS_NS;
+	story_wait_ms(world, 15000);
+	const struct group_status before = status_of("eu/large");
+
+	if (before.role != GROUP_LEADER)
+		world_fail(world, "the first member does not lead: the run does not count");
+	mtu_hole_open(play.origin, world_node_by_id(world, membership.at[1].node));
+	put(FLOODER, "eu/large", 300000, LONG_MS);
+	story_wait_ms(world, 2000);
+	mtu_hole_open(play.origin, NULL);
+	put(FLOODER, "eu/large", 300000, LONG_MS);
+	for (unsigned i = 0; i < 400 && status_of("eu/large").term == before.term; i++)
+		story_wait_ms(world, 100);
+	story_wait_ms(world, 2000);
+	const int slot = story_leader_slot_of(world, shard);
+
+	if (slot < 0 || &world->nodes[slot] == play.origin)
+		world_fail(world, "no other replica has won the election after the leader stepped down");
+	mtu_hole_close();
+	end(world);
+}
+
 static void expect_leader_stays(struct world *world, uint64_t wait_ms, const char *fault)
 {
 	const uint64_t term = status_of("eu/large").term;
@@ -591,6 +628,8 @@ static const struct scenario scenarios[] = {
 		play_stalled_successor },
 	{ "cut-off-leader", "a leader whose large packets reach no follower steps down, and is not chosen again",
 		steady, play_cut_off_leader },
+	{ "distant-cut-off-leader", "on long links, a leader that has stepped down does not win the next election",
+		steady, play_distant_cut_off_leader },
 	{ "patient-leader", "a leader stays if links or disks are only slow, or if no healthy majority could take over",
 		steady, play_patient_leader },
 };

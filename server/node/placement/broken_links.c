@@ -78,12 +78,14 @@ void broken_links_step_down(struct node *node)
 		struct hosted *hosted = node_hosted_at(node, slot);
 
 		if (hosted == NULL || hosted->doomed || !is_cut_off(node, driver_group(hosted->driver)) ||
-			!others_can_take_over(node, hosted) || !driver_resign(hosted->driver, node_time(node)))
+			!others_can_take_over(node, hosted))
+			continue;
+		fitness_note_broken_links(node); /* First, because that delays the election timer. */
+		if (!driver_resign(hosted->driver, node_time(node)))
 			continue;
 		log_warn("stepping down, because heartbeats reach the followers but log entries do not; check the path "
 			 "MTU",
 			LOG_H("group", hosted->group));
 		node_touch(node, hosted);
-		fitness_note_broken_links(node);
 	}
 }
