@@ -64,6 +64,10 @@ static const struct condition_info known[] = {
 		"the policies that send most are slowed to what the link delivers, and their copies behind it may lag",
 		"wait for an import, restore, move or snapshot to end; otherwise widen the link, as "
 		"docs/operations/network.md describes" },
+	{ "link_broken", false, "has stepped down as a leader because of broken links",
+		"its large packets reached no follower, so it avoids leading for 10 minutes or until it restarts",
+		"check that the paths from the node pass large packets (path MTU), which `domctl region rtt` does not "
+		"show" },
 	{ "status_truncated", true, "reports only some of its replicas",
 		"the state of the others is unknown, and they may be healthy",
 		"use `domctl`, which reads a larger status than the HTTP port; if it shows this too, add nodes or "

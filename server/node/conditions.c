@@ -29,6 +29,7 @@ static const char *const names[CONDITION_COUNT] = {
 	[CONDITION_DISK_FAILING] = "disk_failing",
 	[CONDITION_LINK_FULL] = "link_full",
 	[CONDITION_OVERLOADED] = "overloaded",
+	[CONDITION_LINK_BROKEN] = "link_broken",
 };
 
 void node_condition_set(struct node *node, enum node_condition condition, const char *detail)

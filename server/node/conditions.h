@@ -28,6 +28,7 @@ enum node_condition {
 	CONDITION_DISK_FAILING,	   /* The disk has been damaged repeatedly. */
 	CONDITION_LINK_FULL,	   /* Messages wait because the link to a peer delivers no more. */
 	CONDITION_OVERLOADED,	   /* A policy's writes arrive faster than they commit. */
+	CONDITION_LINK_BROKEN, /* A leader here has recently stepped down, because its entries reached no follower. */
 	CONDITION_COUNT,
 };
 

@@ -499,6 +499,8 @@ static void play_cut_off_leader(struct world *world)
 	}
 	play.origin = &world->nodes[slot];
 	story_wait_ms(world, 20000);
+	if (!node_condition_active(old_leader->node, CONDITION_LINK_BROKEN))
+		world_fail(world, "the node that has stepped down does not report link_broken");
 	const struct call *call = put(BYSTANDER, "eu/large", 300000, LONG_MS);
 
 	story_wait_ms(world, 3000);

@@ -140,6 +140,14 @@ static bool check_clock(struct node *node, bool rate_differs)
 	return skewed || rate_differs;
 }
 
+static bool check_links(struct node *node)
+{
+	const bool broken = node->time.now_ns < node->fitness->links_broken_until_ns;
+	node_condition_set(node, CONDITION_LINK_BROKEN,
+		broken ? "heartbeats reached the followers, but log entries did not" : NULL);
+	return broken;
+}
+
 void fitness_note_broken_links(struct node *node)
 {
 	node->fitness->links_broken_until_ns = node->time.now_ns + LINKS_HOLD_S * SECOND_NS;
@@ -158,7 +166,7 @@ void fitness_update(struct node *node, bool rate_differs)
 	impaired |= check_disk(node, counts);
 	impaired |= failing_disk_update(node);
 	impaired |= check_clock(node, rate_differs);
-	impaired |= node->time.now_ns < node->fitness->links_broken_until_ns;
+	impaired |= check_links(node);
 	/* Below level 2 peers cannot be told, and would transfer leadership straight back. */
 	impaired &= node_recovery_enabled(node);
 	if (liveness_set_health(node->liveness, node->identity.node, impaired, false) || impaired)

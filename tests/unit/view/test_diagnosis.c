@@ -688,6 +688,7 @@ static void each_condition_has_a_verdict_and_a_fix(void **state)
 		{ "log_blocked", "journald", VERDICT_WELL },
 		{ "connection_limit", "LimitNOFILE", VERDICT_WELL },
 		{ "bbr_unavailable", "modprobe tcp_bbr", VERDICT_WELL },
+		{ "link_broken", "path MTU", VERDICT_WELL },
 		{ "trace_export", "collector", VERDICT_WELL },
 		{ "from_a_newer_node", "version", VERDICT_WELL },
 	};
