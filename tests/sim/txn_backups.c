@@ -59,7 +59,9 @@ static void restore_backup(void *arg, const struct stored_backup *backup)
 		if (backup->manifest.policies[i].base_cut > earliest)
 			earliest = backup->manifest.policies[i].base_cut;
 	restore_at(run, backup, cut);
-	if (world->stats.rebinds == 0 && earliest < cut) /* The rules are those at the cut. */
+	/* The rules are those at the cut. Leaders follow a clock step at different moments, so a version in the skipped
+	 * time need not respect real-time order. */
+	if (world->stats.rebinds == 0 && world->stats.clock_steps == 0 && earliest < cut)
 		restore_at(run, backup, cut - prng_below(&world->backups->prng, cut - earliest));
 	world->stats.backups++;
 }
