@@ -53,7 +53,7 @@ static bool may_keep_key(const struct node *node, const struct policy *policy)
 	       (!policy->encrypted || node_encrypts(node));
 }
 
-/* Adds the keys that the draft lacks and this node may hold. The key of a deleted policy stays, for restores. */
+/* Adds the keys of existing policies that the draft lacks and this node may hold. */
 static void draft_merge(struct draft *draft, const struct node *node, struct bytes keys)
 {
 	const struct cluster_map *map = node_map_in_force(node);
@@ -64,8 +64,7 @@ static void draft_merge(struct draft *draft, const struct node *node, struct byt
 	while (backup_policy_key_next(&unpacker, &key)) {
 		const struct policy *policy = map_policy_by_name(map, key.policy);
 
-		if ((!policy || may_keep_key(node, policy)) &&
-			!keyring_policy_key(&draft->secrets, key.policy, &key.key))
+		if (policy && may_keep_key(node, policy) && !keyring_policy_key(&draft->secrets, key.policy, &key.key))
 			draft_add(draft, &key);
 	}
 	backup_wipe(&key, sizeof(key));
@@ -87,6 +86,8 @@ static void update(struct node *node, const struct backup_target *target, const 
 		master->has_master && backup_may_hold_master(&node_options(node)->place, &target->place);
 	draft.secrets.master = master->master;
 	assert(backup_key_equal(&own->catalog, &other->catalog));
+	keyring_pack_deleted_keys(own, other->policy_keys, node_map_in_force(node), &draft.keys);
+	draft.secrets.policy_keys = pack_result(&draft.keys);
 	draft_merge(&draft, node, own->policy_keys);
 	draft_merge(&draft, node, other->policy_keys);
 	bool changed = !entry || draft.secrets.revision != own->revision ||

@@ -231,3 +231,41 @@ bool keyring_policy_key(const struct backup_secrets *secrets, const char *policy
 	backup_wipe(&held, sizeof(held));
 	return found;
 }
+
+static unsigned count_new_keys(const struct backup_secrets *own, struct bytes offered)
+{
+	struct backup_policy_key key;
+	struct unpacker unpacker;
+	unsigned count = 0;
+
+	unpack_init(&unpacker, offered);
+	while (backup_policy_key_next(&unpacker, &key))
+		count += !keyring_policy_key(own, key.policy, &key.key);
+	backup_wipe(&key, sizeof(key));
+	return count;
+}
+
+static void pack_deleted_keys(struct bytes keys, const struct cluster_map *map, unsigned skipped, struct packer *packer)
+{
+	struct backup_policy_key key;
+	struct unpacker unpacker;
+	unsigned seen = 0;
+
+	unpack_init(&unpacker, keys);
+	while (backup_policy_key_next(&unpacker, &key))
+		if (map_policy_by_name(map, key.policy) == NULL && seen++ >= skipped)
+			backup_policy_key_encode(&key, packer);
+	backup_wipe(&key, sizeof(key));
+}
+
+void keyring_pack_deleted_keys(
+	const struct backup_secrets *own, struct bytes offered, const struct cluster_map *map, struct packer *kept)
+{
+	struct packer all;
+
+	pack_init(&all, NULL, 0);
+	pack_deleted_keys(own->policy_keys, map, 0, &all);
+	const unsigned displaced = all.size > KEYRING_DELETED_BYTES ? count_new_keys(own, offered) : 0;
+
+	pack_deleted_keys(own->policy_keys, map, displaced, kept);
+}

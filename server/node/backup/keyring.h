@@ -44,4 +44,12 @@ uint64_t keyring_forget_removed(struct keyring *keyring, const struct cluster_ma
 
 bool keyring_policy_key(const struct backup_secrets *secrets, const char *policy, struct backup_key *key);
 
+/* The key of a deleted policy stays, for restores. Beyond this many bytes of such keys, each new policy displaces the
+ * one that was deleted first. `backup target add` brings back those that still have backups. */
+enum { KEYRING_DELETED_BYTES = 128 << 10 };
+/* Packs the keys of deleted policies that stay when `own` gains the `offered` keys. They are in order of deletion if
+ * the caller always stores the other policies' keys after them. */
+void keyring_pack_deleted_keys(
+	const struct backup_secrets *own, struct bytes offered, const struct cluster_map *map, struct packer *kept);
+
 #endif

@@ -208,6 +208,43 @@ static void test_policy_keys_keep_their_generations(void **state)
 	assert_int_equal(install(secrets), STATUS_INVALID);
 }
 
+/* The keys of the policies "p<first>" to "p<end - 1>". The result borrows from `space`. */
+static struct bytes numbered_keys(unsigned first, unsigned end, uint8_t *space, size_t size)
+{
+	struct backup_policy_key key = { 0 };
+	struct packer packer;
+
+	pack_init(&packer, space, size);
+	for (unsigned i = first; i < end; i++) {
+		snprintf(key.policy, sizeof(key.policy), "p%05u", i);
+		backup_policy_key_encode(&key, &packer);
+	}
+	return pack_result(&packer);
+}
+
+/* The map has none of these policies. */
+static void expect_kept(unsigned count, unsigned first_offered, unsigned end_offered, unsigned first_kept)
+{
+	static uint8_t spaces[4][2 * KEYRING_DELETED_BYTES];
+	const struct backup_secrets own = { .policy_keys = numbered_keys(0, count, spaces[0], sizeof(spaces[0])) };
+	struct packer kept;
+
+	pack_init(&kept, spaces[1], sizeof(spaces[1]));
+	keyring_pack_deleted_keys(
+		&own, numbered_keys(first_offered, end_offered, spaces[2], sizeof(spaces[2])), &map, &kept);
+	assert_true(bytes_equal(pack_result(&kept), numbered_keys(first_kept, count, spaces[3], sizeof(spaces[3]))));
+}
+
+static void test_new_policies_displace_the_keys_of_deleted_ones(void **state)
+{
+	enum { FITTING = KEYRING_DELETED_BYTES / (4 + 6 + BACKUP_KEY_SIZE), MORE = FITTING + 100 };
+
+	(void)state;
+	expect_kept(FITTING, MORE, MORE + 2, 0);
+	expect_kept(MORE, MORE, MORE + 2, 2);
+	expect_kept(MORE, MORE - 5, MORE, 0); /* Without a new policy, all that domctl has supplied stays. */
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -218,6 +255,7 @@ int main(void)
 		TEST(test_a_successor_reads_but_does_not_write),
 		TEST(test_it_confirms_after_the_last_use_of_the_old_key),
 		TEST(test_policy_keys_keep_their_generations),
+		TEST(test_new_policies_displace_the_keys_of_deleted_ones),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
