@@ -122,6 +122,7 @@ struct retiring {
 	size_t count;
 	unsigned searches;	    /* Searches in a row that found none of them. */
 	uint64_t step_ns;	    /* The next step needs a measurement that began at this time or later. */
+	uint64_t rest_ns;	    /* Least wait before the steps start again; follows the last search's duration. */
 	uint64_t openings;	    /* Replicas opened since the start. */
 	uint64_t openings_at_first; /* That count when the keys were chosen. */
 };

@@ -65,10 +65,13 @@ static bool is_candidate(const struct node *node, const struct data_key *key)
 	return !is_in_use(node, key);
 }
 
+static bool has_opened_replica(const struct retiring *retiring)
+{
+	return retiring->count > 0 && retiring->openings != retiring->openings_at_first;
+}
+
 static bool files_may_be_moving(const struct node *node)
 {
-	const struct retiring *retiring = &encryption_state(node)->retiring;
-
 	for (size_t i = 0; i < node_hosted_slots(node); i++) {
 		const struct hosted *hosted = node_hosted_at(node, i);
 
@@ -76,8 +79,7 @@ static bool files_may_be_moving(const struct node *node)
 					      engine_install_pending(driver_engine(hosted->driver))))
 			return true;
 	}
-	return replica_batch_count(node) > 0 ||
-	       (retiring->count > 0 && retiring->openings != retiring->openings_at_first);
+	return replica_batch_count(node) > 0 || has_opened_replica(&encryption_state(node)->retiring);
 }
 
 static uint64_t pause_ns(const struct node *node)
@@ -142,7 +144,6 @@ static void search_end(struct node *node)
 {
 	struct retiring *retiring = &encryption_state(node)->retiring;
 	struct key_search *search = retiring->search;
-	const uint64_t rest_ns = pause_ns(node) + REST_FACTOR * (node_now_ns(node) - search->began_ns);
 	const bool conclusive = search->job.status == STATUS_OK && !files_may_be_moving(node);
 
 	if (search->job.status != STATUS_OK && search->job.status != STATUS_BUSY)
@@ -155,10 +156,11 @@ static void search_end(struct node *node)
 		else
 			log_info("an old data key is kept for a file", LOG_U("data_key", retiring->ids[i]));
 	}
+	retiring->rest_ns = REST_FACTOR * (node_now_ns(node) - search->began_ns);
 	free(search);
 	retiring->search = NULL;
 	if (retiring->count == 0)
-		start_again(node, rest_ns);
+		start_again(node, pause_ns(node) + retiring->rest_ns);
 	else
 		next_step_at(node, node_now_ns(node) + (++retiring->searches < SEARCHES ? pause_ns(node) : 0));
 }
@@ -224,6 +226,10 @@ void retire_measured(struct node *node)
 
 	if (retiring->search != NULL || !assign_may_start(node) || node_resigning(node))
 		return;
+	if (has_opened_replica(retiring)) { /* To finish the pause would waste the time until the next one opens. */
+		start_again(node, retiring->rest_ns);
+		return;
+	}
 	if (state->usage.began_ns < retiring->step_ns) {
 		usage_want(node, retiring->step_ns);
 		return;

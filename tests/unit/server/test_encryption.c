@@ -555,10 +555,11 @@ static void test_a_new_replica_restarts_the_searches(void **state)
 	const uint32_t key = key_of("owned");
 	assert_int_equal(rotate(ROTATE_DATA, policy_id("owned")), STATUS_OK);
 	WITHIN(120, encryption_state(node)->retiring.searches == 1);
+	pass(10);
 	add_policy("third", true);
-	pass(45);
+	pass(29); /* The first pause has ended, and the new one has not. */
 	assert_false(retired(key));
-	WITHIN(120, retired(key));
+	WITHIN(10, retired(key)); /* It began at once, or a node that often opens replicas would retire nothing. */
 }
 
 static void test_no_key_is_chosen_by_a_measurement_that_lacks_a_replica(void **state)
