@@ -20,12 +20,20 @@ CUSTOMERS = 120
 CUSTOMERS_PER_ROUND = 12
 CLIENTS_PER_ROUND = 20
 PLAIN_KEYS = 50
+PREFIXES = ("a", "b", "other")
 # A shard keeps a deduplication record for each of 64 consecutive writes of a client, and 65,536 records in all.
 DEDUPLICATION_CLIENTS, DEDUPLICATION_SLOTS = 1024, 64
 REGION_OF_HOME = dict(zip(HOMES, ("fra", "nyc")))
 # The name of a feed, and its prefix.
 FEEDS = {"customers": "cust/", "plain": "a/"}
 SCRIPT = "return redis.call('SET', KEYS[1], ARGV[1]) -- %d"
+
+
+def fill_slots(client: domicile.Client, keys: list[str], size: int) -> None:
+    """Leaves a client's full set of deduplication records in each key's shard. The records of one client compress
+    together, so the tables keep their size on disk only if new clients write as much as those that they displace."""
+    for write in [client.start_put(key, os.urandom(size)) for key in keys for _ in range(DEDUPLICATION_SLOTS)]:
+        write.result()
 
 
 class Workload:
@@ -53,9 +61,7 @@ class Workload:
             self.call("put", lambda client: client.put(f"{subject}/key", "", home=home), REGION_OF_HOME[home])
         for _ in range(DEDUPLICATION_CLIENTS):
             with closing(self.site.application.native.connect("fra", PATIENCE_S)) as client:
-                for write in [client.start_put(f"{prefix}/key", "") for prefix in ("a", "b", "other", *subjects)
-                              for _ in range(DEDUPLICATION_SLOTS)]:
-                    write.result()
+                fill_slots(client, [f"{prefix}/key" for prefix in (*PREFIXES, *subjects)], 0)
 
     def start(self) -> None:
         self.fill_deduplication_tables()
@@ -98,9 +104,8 @@ class Workload:
         try:
             call("login", lambda client: client.alias_get(f"{number:08}@example.net"))
             call("get", lambda client: client.get(f"cust/{number:08}/profile"))
-            call("put", lambda client: client.put(f"cust/{number:08}/orders", os.urandom(1000)))
-            for prefix in ("a/", "b/", "other/"):
-                call("put", lambda client: client.put(f"{prefix}visit/{index}", os.urandom(100)))
+            keys = [f"cust/{number:08}/orders", *(f"{prefix}/visit/{index}" for prefix in PREFIXES)]
+            call("puts", partial(fill_slots, keys=[keys[index // len(HOMES) % len(keys)]], size=100))
         finally:
             clients.close()
 
