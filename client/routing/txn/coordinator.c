@@ -204,6 +204,15 @@ static void draw_id(struct coordinator *coordinator)
 	coordinator->jitter = unpack_u64(&unpacker);
 }
 
+/* A shard knows a transaction's reservation by this time. So if the clock was behind, but so little that shards
+ * admitted the last attempt, the correction must not change it: the reservation would then abort its own holder. */
+static uint64_t first_us_of(const struct coordinator *coordinator)
+{
+	const uint64_t by_clock_us = wall_us_at(coordinator, coordinator->first_ns), last_us = coordinator->first_us;
+
+	return last_us != 0 && last_us < by_clock_us && by_clock_us - last_us <= TXN_AGE_MAX_US ? last_us : by_clock_us;
+}
+
 static void begin_attempt(struct coordinator *coordinator, uint64_t now_ns)
 {
 	coordinator->attempts++;
@@ -211,7 +220,7 @@ static void begin_attempt(struct coordinator *coordinator, uint64_t now_ns)
 	coordinator->start_ns = now_ns;
 	coordinator->prepared_ns = 0;
 	coordinator->start_us = wall_us_at(coordinator, now_ns);
-	coordinator->first_us = wall_us_at(coordinator, coordinator->first_ns);
+	coordinator->first_us = first_us_of(coordinator);
 	coordinator->map_epoch = router_epoch(coordinator->client->router);
 	draw_id(coordinator);
 	if (plan_pieces(coordinator) && index_plan(coordinator))

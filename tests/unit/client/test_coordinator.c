@@ -554,6 +554,29 @@ static void a_wrong_clock_is_corrected(void **state)
 	assert_int_equal(at(EU_ONLY, TXN_STEP_PREPARE)->step.start_us, shard_us);
 }
 
+static uint64_t first_us_after_correction(uint64_t shard_us)
+{
+	start_transfer();
+	answer(EU_ONLY, TXN_STEP_PREPARE, STATUS_TXN_ABORTED, shard_us << 12);
+	answer(EU_OPEN, TXN_STEP_PREPARE, STATUS_TXN_ABORTED, shard_us << 12);
+	assert_int_equal(at(EU_ONLY, TXN_STEP_PREPARE)->step.start_us, shard_us);
+	return at(EU_ONLY, TXN_STEP_PREPARE)->step.first_us;
+}
+
+static void a_corrected_clock_keeps_the_claim_to_a_reservation(void **state)
+{
+	(void)state;
+	assert_int_equal(first_us_after_correction(WALL_US + TXN_AGE_MAX_US / 2), WALL_US);
+}
+
+static void a_clock_far_behind_gives_no_seniority(void **state)
+{
+	const uint64_t shard_us = WALL_US + 3600 * (uint64_t)1000000;
+
+	(void)state;
+	assert_int_equal(first_us_after_correction(shard_us), shard_us);
+}
+
 static void a_large_transaction_has_small_pieces_and_blames_the_link(void **state)
 {
 	static char value[PIECE_FULL_BYTES + 1];
@@ -906,6 +929,8 @@ int main(void)
 		TEST(lock_conflicts_are_retried_until_the_deadline),
 		TEST(closing_finishes_the_attempt_but_begins_no_other),
 		TEST(a_wrong_clock_is_corrected),
+		TEST(a_corrected_clock_keeps_the_claim_to_a_reservation),
+		TEST(a_clock_far_behind_gives_no_seniority),
 		TEST(a_large_transaction_has_small_pieces_and_blames_the_link),
 		TEST(shards_of_different_times_are_not_called_locked),
 		TEST(one_forbidden_key_keeps_all_back),
