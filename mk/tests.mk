@@ -182,7 +182,8 @@ $(EXAMPLES): example-%: all
 NEXT := $(OUT)/tests/next
 CLUSTER_TESTS := $(sort $(wildcard tests/cluster/test_*))
 # These take half a minute or more each, and what they cover others meet too: by name (FILTER=follow) and by night.
-CLUSTER_SLOW := backup_deadline bench disaster_jurisdiction disaster_old_copy file_check follow plan restore_s3 retire_jurisdiction scale shard_counts sso_guide upgrade wanlab_clusters
+CLUSTER_SLOW := backup_deadline bench disaster_jurisdiction disaster_old_copy encryption_powercut file_check \
+	follow plan rebind residency_steps restore_s3 retire_jurisdiction scale shard_counts sso_guide upgrade wanlab_clusters
 ifeq ($(FILTER)$(NIGHTLY),)
 CLUSTER_TESTS := $(filter-out $(addprefix tests/cluster/test_,$(CLUSTER_SLOW)),$(CLUSTER_TESTS))
 endif
