@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include "base/json_writer.h"
+#include "policy/map/inventory.h"
 #include "server/node/residency.h"
 #include "storage/backup/archive.h"
 #include "storage/backup/cache.h"
@@ -55,25 +56,36 @@ static bool in_later_backup(const struct backup_listing *listing, size_t positio
 	return false;
 }
 
+/* Finds the target with that name and URL, also if the cluster had only inherited it and never attached it. */
+static bool find_listed(
+	const struct cluster_map *rules, const struct backup_target *wanted, struct absent_target *listed)
+{
+	const struct backup_target *attached = backup_target_by_name(&rules->backup, wanted->name);
+	const struct absent_target *absent = inventory_target_by_name(rules, wanted->name);
+
+	if (attached == NULL && absent == NULL)
+		return false;
+	*listed = attached != NULL ? absent_target_of(attached) : *absent;
+	return strcmp(listed->url, wanted->url) == 0;
+}
+
 /* Two targets with one key file open each other's volumes. The rules of a predecessor's backup tell them apart. */
 static enum status check_not_swapped(struct task_work *work, const struct cluster_map *rules)
 {
-	const struct backup_target *wanted = &work->history.target;
-	const struct backup_target *listed = backup_target_by_name(&rules->backup, wanted->name);
+	struct absent_target listed;
 
-	if (listed == NULL || strcmp(listed->url, wanted->url) != 0 ||
+	if (!find_listed(rules, &work->history.target, &listed) ||
 		memcmp(rules->cluster, work->history.cluster, sizeof(rules->cluster)) == 0)
 		return STATUS_OK;
 	for (uint32_t i = 0; i < rules->backup.target_count; i++) {
 		const struct backup_target *other = &rules->backup.targets[i];
 
-		if (other != listed &&
-			memcmp(other->fingerprint, listed->fingerprint, sizeof(other->fingerprint)) != 0 &&
+		if (memcmp(other->fingerprint, listed.fingerprint, sizeof(other->fingerprint)) != 0 &&
 			backup_key_find(&work->access->catalog, other->fingerprint, NULL))
 			return backup_fail(&work->error, STATUS_CONFLICT,
 				"the URL of target %s leads to the backups of target %s in %s; mount each at its own "
 				"path",
-				listed->name, other->name, other->place.text);
+				listed.name, other->name, other->place.text);
 	}
 	return STATUS_OK;
 }
