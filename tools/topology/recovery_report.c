@@ -213,6 +213,7 @@ static void note_emptied_in_predecessor(const struct report *report, const char 
 			source.backup != 0 ? restore_label(&source, label) : ""));
 }
 
+/* `then` is NULL if only an inventory has the policy. */
 static void compare_policy(struct report *report, const char *name, const struct policy *then)
 {
 	const struct policy *now = map_policy_by_name(report->map, name);
@@ -229,17 +230,18 @@ static void compare_policy(struct report *report, const char *name, const struct
 		return;
 	}
 	const bool lacks = lacks_policy(report, name);
-	const bool same = now != NULL && then != NULL && policy_equal(now, then);
+	const bool same = now != NULL && (then == NULL || policy_equal(now, then));
 	json_t *item = add(report, "policy", name,
 		lacks  ? MISSING
 		: same ? PRESENT
 		       : CHANGED,
-		lacks	      ? problem_of(report->recovery->blocked, name,
-					problem_of(report->recovery->policy_problems, name,
-						"no restore of it is complete; see `domctl restore status`"))
-		: now == NULL ? "the cluster does not have it"
-		: same	      ? ""
-			      : "the cluster's policy differs from the backups'");
+		lacks	       ? problem_of(report->recovery->blocked, name,
+					 problem_of(report->recovery->policy_problems, name,
+						 "no restore of it is complete; see `domctl restore status`"))
+		: now == NULL  ? "the cluster does not have it"
+		: then == NULL ? "the predecessor lacked it, so it is not compared"
+		: same	       ? ""
+			       : "the cluster's policy differs from the backups'");
 	const struct restore_progress *progress = latest_restore(report, name);
 
 	if (progress != NULL && json_is_null(json_object_get(item, "keys")))
@@ -250,12 +252,25 @@ static void compare_policy(struct report *report, const char *name, const struct
 		add_unseen_shards(report, now, item);
 }
 
+/* The predecessor may have been lost before it had created every policy of its own ancestors. */
+static void compare_former_policies(struct report *report)
+{
+	const struct cluster_map *then = report->then;
+	const struct inventory *lacked = then->inventory;
+
+	for (const struct policy *at = then->policies; at < then->policies + then->policy_count; at++)
+		compare_policy(report, at->name, at);
+	for (const struct inherited_policy *at = lacked->policies; at < lacked->policies + lacked->policy_count; at++)
+		if (at->unrestored && map_policy_by_name(then, at->name) == NULL)
+			compare_policy(report, at->name, NULL);
+}
+
 static void compare_policies(struct report *report)
 {
 	const struct inventory *lacking = report->map->inventory;
 
-	for (uint32_t i = 0; report->then != NULL && i < report->then->policy_count; i++)
-		compare_policy(report, report->then->policies[i].name, &report->then->policies[i]);
+	if (report->then != NULL)
+		compare_former_policies(report);
 	for (uint32_t i = 0; i < lacking->policy_count; i++)
 		if (inherited_policy_lacks_keys(&lacking->policies[i]))
 			compare_policy(report, lacking->policies[i].name, NULL);
@@ -327,24 +342,29 @@ static void compare_bindings(struct report *report)
 		add(report, "binding", "exact keys", exact_state, name);
 }
 
+static void compare_feed(struct report *report, const char *name)
+{
+	const struct feed_definition *now = map_feed_by_name(report->map, name);
+
+	if (now != NULL)
+		add(report, "feed", name, PRESENT, now->lost ? "it is lost, so its consumer must start again" : "");
+	else if (lacks_everything(report))
+		add(report, "feed", name, MISSING, "it waits for its binding");
+	else
+		add(report, "feed", name, CHANGED, "");
+}
+
 static void compare_feeds(struct report *report)
 {
 	const struct inventory *lacking = report->map->inventory;
+	const struct cluster_map *then = report->then;
 
 	for (uint32_t i = 0; i < lacking->feed_count; i++)
 		add(report, "feed", lacking->feeds[i].definition.name, MISSING, "it waits for its binding");
-	for (uint32_t i = 0; report->then != NULL && i < report->then->feed_count; i++) {
-		const char *name = report->then->feeds[i].name;
-		const struct feed_definition *now = map_feed_by_name(report->map, name);
-
-		if (now != NULL)
-			add(report, "feed", name, PRESENT,
-				now->lost ? "it is lost, so its consumer must start again" : "");
-		else if (lacks_everything(report))
-			add(report, "feed", name, MISSING, "it waits for its binding");
-		else
-			add(report, "feed", name, CHANGED, "");
-	}
+	for (uint32_t i = 0; then != NULL && i < then->feed_count; i++)
+		compare_feed(report, then->feeds[i].name);
+	for (uint32_t i = 0; then != NULL && i < then->inventory->feed_count; i++)
+		compare_feed(report, then->inventory->feeds[i].definition.name);
 }
 
 static void announce_success(const struct report *report)
