@@ -240,9 +240,27 @@ static bool may_restore(struct recovery *recovery, const struct restore_survey *
 	return false;
 }
 
-/* With an empty list it restores every policy. */
+/* The restore of those policies in the list that are still missing, or NULL if none is. The others serve by now, and
+ * restoring them again would bring back the keys that were deleted since. */
+static struct invocation *remaining_line(const struct recovery *recovery, const char *history, const json_t *policies)
+{
+	struct invocation *invocation = NULL;
+
+	for (size_t i = 0, count = 0; i < json_array_size(policies) && count < POLICIES_PER_RUN; i++) {
+		const char *policy = json_string_value(json_array_get(policies, i));
+
+		if (!inventory_policy_is_unrestored(recovery->up.session.map, policy))
+			continue;
+		if (count++ == 0)
+			invocation = restore_line(recovery, history);
+		add_flag(invocation, "policy", policy);
+	}
+	return invocation;
+}
+
+/* `all` says that the backups have no other policies. */
 static int restore_policies(
-	struct recovery *recovery, const char *history, const uint8_t *cluster, const json_t *policies)
+	struct recovery *recovery, const char *history, const uint8_t *cluster, const json_t *policies, bool all)
 {
 	size_t next = 0;
 	int worst = EXIT_OK;
@@ -251,15 +269,18 @@ static int restore_policies(
 		struct invocation *invocation = restore_line(recovery, history);
 		const size_t first = next;
 
-		for (; next < json_array_size(policies) && next < first + POLICIES_PER_RUN; next++)
+		for (; !all && next < json_array_size(policies) && next < first + POLICIES_PER_RUN; next++)
 			add_flag(invocation, "policy", json_string_value(json_array_get(policies, next)));
 		const int code = run(recovery, invocation);
 
 		if (code == EXIT_OK)
 			continue;
-		complete_advice(&recovery->last, invocation, cluster);
+		const struct invocation *rest =
+			code == EXIT_PARTIAL ? remaining_line(recovery, history, policies) : NULL;
+
+		complete_advice(&recovery->last, rest != NULL ? rest : invocation, cluster);
 		worst = code;
-	} while (next < json_array_size(policies));
+	} while (!all && next < json_array_size(policies));
 	return worst;
 }
 
@@ -307,11 +328,12 @@ static void restore_together(
 {
 	if (json_array_size(policies) == 0)
 		return;
-	int code = restore_policies(recovery, history, cluster, all ? NULL : policies);
+	int code = restore_policies(recovery, history, cluster, policies, all);
 
 	if (code != EXIT_OK && is_refusal_of_policy(recovery)) {
 		drop_refused(recovery, history, cluster, policies);
-		code = json_array_size(policies) > 0 ? restore_policies(recovery, history, cluster, policies) : EXIT_OK;
+		code = json_array_size(policies) > 0 ? restore_policies(recovery, history, cluster, policies, false)
+						     : EXIT_OK;
 	}
 	if (code == EXIT_OK)
 		return;
