@@ -472,6 +472,7 @@ static enum status judge(
 		verdict->fate = BACKUP_FATE_ERASED;
 	} else if (predates(set, row, found.moved)) {
 		memcpy(verdict->home, found.home, sizeof(verdict->home));
+		verdict->arrived = found.moved;
 	} else if (row->left != 0) {
 		const struct policy *destination = map_policy_find(set->replay->rules, row->destination);
 

@@ -30,6 +30,7 @@ enum backup_fate {
 struct backup_verdict {
 	enum backup_fate fate;
 	char home[POLICY_NAME_MAX]; /* Where a kept row's subject has moved to; empty if it has not. */
+	uint64_t arrived;	    /* The version at which `home` opened that subject; 0 if no exclusion says so. */
 };
 enum status backup_exclusions_judge(struct backup_exclusions *set, const struct backup_row *row,
 	struct backup_verdict *verdict, struct backup_error *error) MUST;

@@ -5,12 +5,16 @@
  * Closed homes and read-only targets are exempt.
  *
  * F8: the exception is a subject whose marker is OPEN with the backup's id and generation, in a strong read after the
- * ticket was taken. */
+ * ticket was taken.
+ *
+ * F9: the restore of a lost policy leaves out the keys of a subject that has moved to another home since, if that still
+ * has the marker that the move opened. Writing them would undo deletions in a policy that was not lost. */
 #include "base/time_units.h"
 #include "policy/subject/alias.h"
 #include "policy/backup/need.h"
 #include "policy/map/versions.h"
 #include "policy/map/restore_waiting.h"
+#include "policy/restore/unfilled.h"
 #include "server/daemon/restore/writer_internal.h"
 #include "server/node/residency.h"
 #include "wire/alias.h"
@@ -94,6 +98,22 @@ enum restore_probe restore_probe_for_entry(struct restore_writer *writer, const 
 	else if (awaits_home(writer, binding, subject.low))
 		probe = PROBE_ROWS;
 	return probe != PROBE_NONE && row->history.probe_failed ? PROBE_IMPOSSIBLE : probe;
+}
+
+/* With --overwrite, --prefix or --subject, the operator asks for the backup's state. */
+static bool fills_lost_policy(const struct restore_writer *writer)
+{
+	return writer->request->selection.scope == RESTORE_ALL && !writer->request->overwrite &&
+	       memcmp(writer->map->cluster, writer->rules->cluster, sizeof(writer->map->cluster)) == 0 &&
+	       policy_is_lost(writer->map, writer->origin->name);
+}
+
+enum restore_probe restore_probe_for_move(
+	struct restore_writer *writer, const struct policy *home, struct hash128 subject, const struct restore_row *row)
+{
+	if (row->history.new_home_may_lack || !fills_lost_policy(writer))
+		return PROBE_NONE;
+	return awaits(writer, home->id, subject.low, subject.low) ? PROBE_IMPOSSIBLE : PROBE_NEW_HOME;
 }
 
 void restore_hold_back(struct restore_writer *writer, const struct restore_row *row)
@@ -191,6 +211,9 @@ static bool marker_confirms(
 	if (batch->calls.at[0].status != STATUS_OK ||
 		subject_marker_decode(batch->calls.at[0].value, &marker) != STATUS_OK || marker.state != SUBJECT_OPEN)
 		return false;
+	/* F9: a home that has lost the subject gets its marker back from the cluster check, with another version. */
+	if (batch->route.probe == PROBE_NEW_HOME)
+		return batch->calls.at[0].version == backed_up->arrived;
 	return batch->route.probe == PROBE_OPEN_MARKER ||
 	       (marker.id == backed_up->subject_id && marker.generation == backed_up->generation &&
 		       !may_have_been_recovered(writer, batch->route.policy, marker.id));
@@ -201,6 +224,10 @@ bool restore_finish_probe(struct restore_writer *writer, const struct restore_ba
 	assert(batch->reads && batch->route.probe != PROBE_NONE); /* F8 */
 	const bool confirmed = batch->route.probe != PROBE_ROWS && marker_confirms(writer, batch, &batch->histories[0]);
 
+	if (batch->route.probe == PROBE_NEW_HOME) {
+		writer->success_ns = restore_now(writer);
+		return confirmed;
+	}
 	if (!confirmed || batch->route.entries) /* Otherwise the writes that follow show whether the job advances. */
 		writer->success_ns = restore_now(writer);
 	/* The read began after the batch's ticket was taken, so that ticket's fence covers every later change. */
@@ -238,6 +265,12 @@ enum status restore_route_probed(struct restore_writer *writer, struct restore_r
 	const bool of_rows = batch->route.probe == PROBE_ROWS;
 	const bool found = of_rows ? batch->calls.at[review->rows.next - 1].status == STATUS_OK : review->confirmed;
 
+	if (batch->route.probe == PROBE_NEW_HOME) { /* F9 */
+		if (found && restore_is_upload_row(row->key))
+			restore_large_give_up(writer, row->key);
+		row->history.new_home_may_lack = !found;
+		return found ? STATUS_OK : restore_route_again(writer, row, false);
+	}
 	if (found && batch->route.entries) /* The subject exists, so it needs no new entry. */
 		return STATUS_OK;
 	if (found && of_rows)

@@ -239,6 +239,23 @@ static enum status try_route(
 		writer->progress->counts[RESTORE_EXCLUDED]++;
 	if (verdict.fate != BACKUP_FATE_KEPT)
 		return STATUS_OK;
+	const bool has_moved =
+		verdict.arrived != 0 && stored->kind == BACKUP_ROW_KEY && stored->subject.binding != NULL;
+	const struct policy *new_home = has_moved ? map_policy_by_name(writer->map, verdict.home) : NULL;
+	const enum restore_probe probe =
+		new_home != NULL ? restore_probe_for_move(writer, new_home, stored->subject.hash, row) : PROBE_NONE;
+
+	if (probe == PROBE_IMPOSSIBLE)
+		return STATUS_NOT_LEADER;
+	if (probe == PROBE_NEW_HOME) {
+		const struct restore_route route = {
+			.policy = new_home->id, .hash = stored->subject.hash, .probe = probe
+		};
+		struct restore_row probed = *row;
+
+		probed.history.arrived = verdict.arrived;
+		return put_in_batch(writer, route, 0, &probed);
+	}
 	if (key_is_hold_row(row->key))
 		return route_holds(writer, stored, *row, home, verdict.home);
 	return stored->kind == BACKUP_ROW_SUBJECT ? route_subject(writer, &stored->subject, *row, verdict.home)

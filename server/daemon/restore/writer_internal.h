@@ -19,9 +19,11 @@ struct restore_history {
 	uint32_t refusals;			   /* Attempts that were refused. */
 	uint64_t subject_id;			   /* As in struct backup_row, like `generation`. */
 	uint32_t generation;
-	bool probe_failed; /* The row can only wait for the unavailable shard. */
-	bool alias_exists; /* Its text row does, so it counts as unchanged if it waits in vain. */
-	bool alone;	   /* It shares no batch, because one with it has met a preserved key. */
+	uint64_t arrived;	/* As in struct backup_verdict. Set only for PROBE_NEW_HOME. */
+	bool new_home_may_lack; /* That probe has failed, so the row is not left out. */
+	bool probe_failed;	/* The row can only wait for the unavailable shard. */
+	bool alias_exists;	/* Its text row does, so it counts as unchanged if it waits in vain. */
+	bool alone;		/* It shares no batch, because one with it has met a preserved key. */
 };
 
 struct restore_row {
@@ -33,11 +35,12 @@ struct restore_row {
 	bool keeps_version; /* It is written with `history.version`, which is its write date. */
 };
 
-/* What must be read before a row can do without an unavailable shard. */
+/* What must be read before a row can do without an unavailable shard, or be left out. */
 enum restore_probe {
 	PROBE_NONE,	   /* The row needs no such shard. */
 	PROBE_SAME_MARKER, /* A home is unavailable. The marker must be the backup's. */
 	PROBE_OPEN_MARKER, /* The directory is unavailable, so the subject cannot be created. */
+	PROBE_NEW_HOME,	   /* The row is left out if its subject's new home still has what the move brought. */
 	PROBE_ROWS,	   /* The entry or alias cannot be written, but it may still exist. */
 	PROBE_IMPOSSIBLE,  /* The row must wait. No batch has this value. */
 };
@@ -197,13 +200,16 @@ enum status restore_route_new(struct restore_writer *writer, const struct backup
 enum status restore_route_again(struct restore_writer *writer, const struct restore_row *row, bool entry);
 enum status restore_route_waiting(struct restore_writer *writer);
 
-/* probe.c. Unless the result is PROBE_NONE, the first two set writer->awaited. `home` is where the row goes. */
+/* probe.c. Unless the result is PROBE_NONE, the first three set writer->awaited. `home` is where the row goes. */
 enum restore_probe restore_probe_for_key(struct restore_writer *writer, const struct map_binding *binding,
 	const struct policy *home, struct hash128 subject, const struct restore_row *row);
 enum restore_probe restore_probe_for_entry(struct restore_writer *writer, const struct map_binding *binding,
 	const struct policy *home, struct hash128 subject, const struct restore_row *row);
 /* Counts a row that has waited in vain for writer->awaited. */
 void restore_hold_back(struct restore_writer *writer, const struct restore_row *row);
+/* F9, for a key whose subject has moved to `home`. */
+enum restore_probe restore_probe_for_move(struct restore_writer *writer, const struct policy *home,
+	struct hash128 subject, const struct restore_row *row);
 void restore_send_probe(struct restore_writer *writer, struct restore_batch *batch);
 /* Every read has an answer. Returns whether the batch's marker is confirmed. */
 bool restore_finish_probe(struct restore_writer *writer, const struct restore_batch *batch);
@@ -231,7 +237,7 @@ void restore_large_init(struct restore_large *large, uint64_t now_ns);
 enum status restore_large_add(struct restore_writer *writer, const struct backup_row *row);
 /* The chunk was sent, so its upload has a lease there. */
 void restore_large_note_lease(struct restore_writer *writer, struct bytes chunk, const struct restore_route *route);
-/* The chunk was refused, so its manifest is dropped. Returns whether no other chunk of it was. */
+/* The chunk was refused or left out, so its manifest is dropped. Returns whether no other chunk of it was. */
 bool restore_large_give_up(struct restore_writer *writer, struct bytes chunk);
 struct buffer *restore_large_parts(const struct restore_row *chunk);	  /* Its transaction. NULL: out of memory. */
 enum status restore_large_write_manifests(struct restore_writer *writer); /* One step. The last one starts a flush. */
