@@ -271,7 +271,7 @@ static void full_in_a_compaction(void **state)
 		else
 			assert_int_equal(status, STATUS_OK);
 		refused += status == STATUS_NO_SPACE;
-		if (round == 15)
+		if (round >= 15 && refused == 0) /* A compaction that was under way may have freed space. */
 			disk_fill(24 << 20);
 	}
 	assert_true(refused > 0);
