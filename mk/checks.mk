@@ -241,10 +241,9 @@ install: $(OUT)/domiciled@.service all
 # Debian packages, in build/deb. The console is built first unless CONSOLE names a prebuilt one.
 # dpkg-buildpackage accepts only installed packages, whatever else provides their files, so dpkg is asked.
 DEB_DEPS := $(foreach d,build-essential debhelper $(CLANG) $(DEPS),$(firstword $(subst =, ,$(d)))=dpkg:)
-CONSOLE_DEPS := nodejs=cmd:node npm=cmd:npm ca-certificates=file:/etc/ssl/certs/ca-certificates.crt
 .PHONY: deb
 deb:
-	$(Q)tests/checks/deps $(DEB_DEPS) $(if $(filter file,$(origin CONSOLE)),$(CONSOLE_DEPS))
+	$(Q)tests/checks/deps $(DEB_DEPS)
 	$(Q)+[ '$(origin CONSOLE)' != file ] || $(MAKE) --no-print-directory console || \
 	  echo "deb: warning: packaging without the web console; building it needs Node.js 26 and the npm registry, or pass CONSOLE=DIR" >&2
 	$(Q)deploy/build-deb $(VERSION) $(BUILD)/deb $(CONSOLE)
@@ -262,6 +261,9 @@ clean:
 fresh:
 	$(Q)tests/checks/deps debootstrap=file:/usr/sbin/debootstrap $(FRESH_DEPS)
 	$(Q)OUT=$(abspath $(OUT)) BUILD=$(abspath $(BUILD)) tests/run-fresh $(or $(DEBIAN),bookworm) $(or $(JOB),readme)
+ifeq ($(JOB),packages)
+fresh: console
+endif
 ifeq ($(JOB),azure)
 fresh: all
 fresh: DEBIAN ?= trixie
