@@ -7,8 +7,8 @@
  * F8: the exception is a subject whose marker is OPEN with the backup's id and generation, in a strong read after the
  * ticket was taken.
  *
- * F9: the restore of a lost policy leaves out the keys of a subject that has moved to another home since, if that still
- * has the marker that the move opened. Writing them would undo deletions in a policy that was not lost. */
+ * F9: the restore of a lost policy skips a subject that has moved since the backup, if its new home still has the
+ * marker that the move wrote. Writing the old keys there would undo deletions in a policy that was not lost. */
 #include "base/time_units.h"
 #include "policy/subject/alias.h"
 #include "policy/backup/need.h"
