@@ -7,11 +7,12 @@
  * F8: the exception is a subject whose marker is OPEN with the backup's id and generation, in a strong read after the
  * ticket was taken.
  *
- * F9: the restore of a lost policy skips a subject that has moved since the backup, if its new home still has the
- * marker that the move wrote. Writing the old keys there would undo deletions in a policy that was not lost. */
+ * F9: the restore of a lost policy skips a subject that has moved since the backup, if it is open in its new home and
+ * no home on the way can have lost its keys. Writing them would undo deletions in a policy that was not lost. */
 #include "base/time_units.h"
 #include "policy/subject/alias.h"
 #include "policy/backup/need.h"
+#include "policy/map/inventory.h"
 #include "policy/map/versions.h"
 #include "policy/map/restore_waiting.h"
 #include "policy/restore/unfilled.h"
@@ -108,10 +109,18 @@ static bool fills_lost_policy(const struct restore_writer *writer)
 	       policy_is_lost(writer->map, writer->origin->name);
 }
 
+/* The policy then served without its backed-up keys, so a move need not have taken them along. */
+static bool was_emptied_before_loss(const struct restore_writer *writer)
+{
+	const struct inherited_policy *entry = inventory_policy_by_name(writer->map, writer->origin->name);
+
+	return entry->emptied && entry->intact_backup < entry->lost_backup;
+}
+
 enum restore_probe restore_probe_for_move(
 	struct restore_writer *writer, const struct policy *home, struct hash128 subject, const struct restore_row *row)
 {
-	if (row->history.new_home_may_lack || !fills_lost_policy(writer))
+	if (row->history.new_home_may_lack || !fills_lost_policy(writer) || was_emptied_before_loss(writer))
 		return PROBE_NONE;
 	return awaits(writer, home->id, subject.low, subject.low) ? PROBE_IMPOSSIBLE : PROBE_NEW_HOME;
 }
@@ -168,28 +177,29 @@ void restore_send_probe(struct restore_writer *writer, struct restore_batch *bat
 	restore_enqueue(writer, batch);
 }
 
-/* Whether any version of the home's rules may have allowed a replica in this place. */
-static bool may_have_served(const struct restore_writer *writer, const struct policy *home, const struct place *place)
+/* Whether any version of the home's rules may have allowed a replica in this place. `then` is its backed-up version, or
+ * NULL. */
+static bool may_have_served(
+	const struct cluster_map *map, const struct policy *home, const struct policy *then, const struct place *place)
 {
-	const struct cluster_map *map = writer->map;
 	struct site site;
 
 	if (!map_site(map, place, &site))
 		return true;
-	return policy_may_have_stored(map, home, &site) || residency_allows_disk(writer->origin, &site, true);
+	return policy_may_have_stored(map, home, &site) || (then != NULL && residency_allows_disk(then, &site, true));
 }
 
 /* A shard that was recovered from a lost quorum may have forgotten a move, before the backup or after it. Its own
  * record of that survives neither a split nor a merge, but every recovery marks a node as lost. Only a subject that was
  * created after that node had left the cluster is known to be unaffected. */
-static bool may_have_been_recovered(const struct restore_writer *writer, uint64_t home_id, uint64_t subject_id)
+static bool may_have_been_recovered(
+	const struct cluster_map *map, uint64_t home_id, const struct policy *then, uint64_t subject_id)
 {
-	const struct cluster_map *map = writer->map;
 	const struct policy *home = map_policy_find(map, home_id);
 	bool found = home == NULL;
 
 	for (uint32_t i = 0; !found && i < map->node_count; i++)
-		found = map->nodes[i].lost && may_have_served(writer, home, &map->nodes[i].place);
+		found = map->nodes[i].lost && may_have_served(map, home, then, &map->nodes[i].place);
 	for (uint32_t i = 0; !found && i < map->former_count; i++) {
 		const struct map_former *former = &map->formers[i];
 		const bool follows_dropped_records = i == 0 && map->former_count == MAP_FORMERS_MAX;
@@ -197,9 +207,42 @@ static bool may_have_been_recovered(const struct restore_writer *writer, uint64_
 		if (backup_cut_us(subject_id) > former->gone_us + CLOCK_SLACK_S * SECOND_US)
 			continue;
 		found = follows_dropped_records ||
-			(!former->never_lost && may_have_served(writer, home, &former->place));
+			(!former->never_lost && may_have_served(map, home, then, &former->place));
 	}
 	return found;
+}
+
+/* Whether a home of the batch's subject, other than the restored one, may have lost it. */
+static bool another_home_may_have_lost(const struct restore_writer *writer, const struct restore_batch *batch)
+{
+	const struct cluster_map *map = writer->map;
+	struct restore_cursor rows = restore_batch_rows(batch);
+	struct restore_row row = { 0 };
+	const struct map_binding *binding = restore_batch_next(&rows, &row) ? map_binding_of(map, row.key) : NULL;
+	bool found = binding == NULL;
+
+	for (unsigned i = 0; !found && i < binding->among_count; i++) {
+		const struct policy *home = map_policy_find(map, binding->among[i]);
+
+		found = home != NULL && strcmp(home->name, writer->origin->name) != 0 &&
+			(policy_is_emptied(map, home->name) ||
+				may_have_been_recovered(map, home->id, NULL, row.history.subject_id));
+	}
+	return found;
+}
+
+/* F9: a home that has lost a subject gets an open marker back from the cluster check, and may then move the subject on
+ * without its keys. */
+static bool new_home_has_keys(
+	const struct restore_writer *writer, const struct restore_batch *batch, const struct subject_marker *marker)
+{
+	const struct restore_history *backed_up = &batch->histories[0];
+	const uint32_t after_one_move = backed_up->left != 0 ? backed_up->generation : (backed_up->generation + 1) | 1;
+	const bool is_same = marker->id == backed_up->subject_id;
+
+	if ((!is_same || marker->generation != after_one_move) && another_home_may_have_lost(writer, batch))
+		return false;
+	return batch->calls.at[0].version == backed_up->arrived;
 }
 
 /* F8: an erasure changes the subject's id, and every attempt to move it raises the generation. */
@@ -211,12 +254,11 @@ static bool marker_confirms(
 	if (batch->calls.at[0].status != STATUS_OK ||
 		subject_marker_decode(batch->calls.at[0].value, &marker) != STATUS_OK || marker.state != SUBJECT_OPEN)
 		return false;
-	/* F9: a home that has lost the subject gets its marker back from the cluster check, with another version. */
 	if (batch->route.probe == PROBE_NEW_HOME)
-		return batch->calls.at[0].version == backed_up->arrived;
+		return new_home_has_keys(writer, batch, &marker);
 	return batch->route.probe == PROBE_OPEN_MARKER ||
 	       (marker.id == backed_up->subject_id && marker.generation == backed_up->generation &&
-		       !may_have_been_recovered(writer, batch->route.policy, marker.id));
+		       !may_have_been_recovered(writer->map, batch->route.policy, writer->origin, marker.id));
 }
 
 bool restore_finish_probe(struct restore_writer *writer, const struct restore_batch *batch)

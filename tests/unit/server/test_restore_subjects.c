@@ -6,6 +6,7 @@
 
 #include <cmocka.h>
 
+#include "policy/map/inventory.h"
 #include "tests/unit/server/restore_fixture.h"
 
 /* Each key becomes a subject that is restored to policy default, and that may have moved to policy eu. */
@@ -356,6 +357,90 @@ static void test_only_a_lost_node_that_left_after_a_subject_was_created_makes_it
 	assert_true(restores_without_other_home(backed_up));
 }
 
+/* A writer that restores policy default after its loss. */
+static struct restore_writer writer_of_lost_home(void)
+{
+	add_another_home();
+	struct inherited_policy *entry = &f.map->inventory->policies[f.map->inventory->policy_count++];
+
+	*entry = (struct inherited_policy){
+		.name = "default", .unrestored = true, .emptied = true, .intact_backup = 9, .lost_backup = 9
+	};
+	memcpy(entry->cluster, f.map->cluster, sizeof(entry->cluster));
+	return (struct restore_writer){ .port = &f.port,
+		.request = &f.job.request,
+		.rules = f.map,
+		.map = f.map,
+		.origin = map_policy_by_name(f.map, "default") };
+}
+
+static enum restore_probe probe_for_move(struct restore_writer *writer, struct hash128 subject)
+{
+	return restore_probe_for_move(
+		writer, map_policy_by_name(f.map, "eu"), subject, &(struct restore_row){ .key = bytes_text("a") });
+}
+
+static struct hash128 subject_of_a(void)
+{
+	struct subject subject;
+
+	assert_int_equal(subject_of_key(f.map, bytes_text("a"), &subject), SUBJECT_KEY_USER);
+	return subject.hash;
+}
+
+static void test_no_subject_is_skipped_if_its_home_was_emptied_before_the_loss(void **state)
+{
+	struct restore_writer writer = writer_of_lost_home();
+
+	(void)state;
+	assert_int_equal(probe_for_move(&writer, subject_of_a()), PROBE_NEW_HOME);
+	f.map->inventory->policies[0].intact_backup--;
+	assert_int_equal(probe_for_move(&writer, subject_of_a()), PROBE_NONE);
+}
+
+/* Key a had the marker `backed_up`, and arrived in policy eu an hour after that was created. */
+static bool is_skipped(struct restore_writer *writer, struct subject_marker today, bool is_rewritten)
+{
+	const struct restore_route route = { .policy = map_policy_by_name(f.map, "eu")->id, .probe = PROBE_NEW_HOME };
+	const struct restore_row row = { .key = bytes_text("a"),
+		.history = { .subject_id = backed_up.id,
+			.generation = backed_up.generation,
+			.arrived = backed_up.id + (3600 * SECOND_US << BACKUP_VERSION_SHIFT) } };
+	struct restore_batch *batch = restore_batch_new(&route, 1);
+	struct restore_reply reply = { .version = row.history.arrived + is_rewritten,
+		.value = subject_marker_encode(&today, f.marker_bytes) };
+
+	assert_true(batch != NULL && restore_batch_append(batch, &row));
+	batch->reads = true;
+	batch->calls.at = &reply;
+	const bool skipped = restore_finish_probe(writer, batch);
+
+	batch->calls.at = NULL;
+	restore_batch_free(writer, batch);
+	return skipped;
+}
+
+static void test_a_moved_subject_is_skipped_only_if_no_home_can_have_lost_it(void **state)
+{
+	struct restore_writer writer = writer_of_lost_home();
+	struct subject_marker moved = backed_up;
+
+	(void)state;
+	moved.generation += 2;
+	moved.keep_until_us = backup_cut_us(backed_up.id) + 3600 * SECOND_US + SUBJECT_CLAIM_US;
+	struct subject_marker moved_again = moved, repaired = moved, recreated = moved;
+
+	moved_again.generation += 4;
+	repaired.keep_until_us += 300 * SECOND_US;
+	recreated.id++;
+	assert_true(is_skipped(&writer, moved_again, false));
+	assert_false(is_skipped(&writer, repaired, true) || is_skipped(&writer, recreated, true));
+	for (uint32_t i = 0; i < f.map->node_count; i++)
+		f.map->nodes[i].lost = true;
+	assert_true(is_skipped(&writer, moved, false));
+	assert_false(is_skipped(&writer, moved, true) || is_skipped(&writer, moved_again, false));
+}
+
 /* Writes one key, whose first attempt fails after the job has had no success for `stalled_s`. */
 static enum status retry_after(unsigned stalled_s, enum dom_status failure)
 {
@@ -612,6 +697,8 @@ int main(void)
 		TEST(test_only_the_backups_open_marker_replaces_another_home),
 		TEST(test_a_marker_that_may_have_been_recovered_proves_nothing),
 		TEST(test_only_a_lost_node_that_left_after_a_subject_was_created_makes_it_wait),
+		TEST(test_no_subject_is_skipped_if_its_home_was_emptied_before_the_loss),
+		TEST(test_a_moved_subject_is_skipped_only_if_no_home_can_have_lost_it),
 		TEST(test_a_job_fails_soon_if_its_policy_is_down),
 		TEST(test_a_marker_counts_only_for_its_ticket),
 		TEST(test_a_closed_home_holds_nothing_back),
