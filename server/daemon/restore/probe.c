@@ -120,8 +120,12 @@ static bool was_emptied_before_loss(const struct restore_writer *writer)
 enum restore_probe restore_probe_for_move(
 	struct restore_writer *writer, const struct policy *home, struct hash128 subject, const struct restore_row *row)
 {
+	struct subject today;
+
 	if (row->history.new_home_may_lack || !fills_lost_policy(writer) || was_emptied_before_loss(writer))
 		return PROBE_NONE;
+	if (subject_of_key(writer->map, row->key, &today) != SUBJECT_KEY_USER || !hash128_equal(today.hash, subject))
+		return PROBE_NONE; /* The binding has been removed or replaced. */
 	return awaits(writer, home->id, subject.low, subject.low) ? PROBE_IMPOSSIBLE : PROBE_NEW_HOME;
 }
 

@@ -398,6 +398,16 @@ static void test_no_subject_is_skipped_if_its_home_was_emptied_before_the_loss(v
 	assert_int_equal(probe_for_move(&writer, subject_of_a()), PROBE_NONE);
 }
 
+static void test_no_marker_is_read_for_a_key_that_has_no_subject_any_more(void **state)
+{
+	struct restore_writer writer = writer_of_lost_home();
+	const struct hash128 subject = subject_of_a();
+
+	(void)state;
+	((struct map_binding *)map_binding_of(f.map, bytes_text("a")))->subject = SUBJECT_NONE;
+	assert_int_equal(probe_for_move(&writer, subject), PROBE_NONE);
+}
+
 /* Key a had the marker `backed_up`, and arrived in policy eu an hour after that was created. */
 static bool is_skipped(struct restore_writer *writer, struct subject_marker today, bool is_rewritten)
 {
@@ -698,6 +708,7 @@ int main(void)
 		TEST(test_a_marker_that_may_have_been_recovered_proves_nothing),
 		TEST(test_only_a_lost_node_that_left_after_a_subject_was_created_makes_it_wait),
 		TEST(test_no_subject_is_skipped_if_its_home_was_emptied_before_the_loss),
+		TEST(test_no_marker_is_read_for_a_key_that_has_no_subject_any_more),
 		TEST(test_a_moved_subject_is_skipped_only_if_no_home_can_have_lost_it),
 		TEST(test_a_job_fails_soon_if_its_policy_is_down),
 		TEST(test_a_marker_counts_only_for_its_ticket),
