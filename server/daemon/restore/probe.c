@@ -246,7 +246,14 @@ static bool new_home_has_keys(
 
 	if ((!is_same || marker->generation != after_one_move) && another_home_may_have_lost(writer, batch))
 		return false;
-	return batch->calls.at[0].version == backed_up->arrived;
+	if (batch->calls.at[0].version == backed_up->arrived)
+		return true;
+	/* A legal hold rewrites the marker unchanged, whereas the check renews its deadline (J8). That also shows a
+	 * shard that started empty because of damage, without a lost node. */
+	return is_same &&
+	       marker->keep_until_us <=
+		       backup_cut_us(backed_up->arrived) + SUBJECT_CLAIM_US + CLOCK_SLACK_S * SECOND_US &&
+	       !may_have_been_recovered(writer->map, batch->route.policy, NULL, marker->id);
 }
 
 /* F8: an erasure changes the subject's id, and every attempt to move it raises the generation. */

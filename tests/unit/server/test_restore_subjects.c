@@ -443,7 +443,7 @@ static void test_a_moved_subject_is_skipped_only_if_no_home_can_have_lost_it(voi
 	moved_again.generation += 4;
 	repaired.keep_until_us += 300 * SECOND_US;
 	recreated.id++;
-	assert_true(is_skipped(&writer, moved_again, false));
+	assert_true(is_skipped(&writer, moved, true) && is_skipped(&writer, moved_again, false));
 	assert_false(is_skipped(&writer, repaired, true) || is_skipped(&writer, recreated, true));
 	for (uint32_t i = 0; i < f.map->node_count; i++)
 		f.map->nodes[i].lost = true;
