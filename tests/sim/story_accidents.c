@@ -188,20 +188,33 @@ static unsigned groups_with_leader(const struct world *world)
 }
 
 /* A vote takes one sync at the candidate and another at the voter, which together outlast the election timeout. */
-static void play_slow_election(struct world *world)
+static void elect_with_slow_syncs(struct world *world, uint32_t sync_ms)
 {
+	const unsigned limit_ms = 50 * sync_ms;
+
 	make_victim_lead(world);
 	const unsigned groups = groups_with_leader(world);
 	for (unsigned slot = 0; slot < world->node_count; slot++)
-		world->nodes[slot].sync_delay_us = 600000;
+		world->nodes[slot].sync_delay_us = sync_ms * 1000;
 	story_kill(world, VICTIM, false);
-	for (unsigned waited_ms = 0; waited_ms < 30000 && groups_with_leader(world) < groups; waited_ms += 100)
+	for (unsigned waited_ms = 0; waited_ms < limit_ms && groups_with_leader(world) < groups; waited_ms += 100)
 		story_wait_ms(world, 100);
 	if (groups_with_leader(world) < groups)
 		world_fail(world, "only %u of %u groups have elected a leader", groups_with_leader(world), groups);
 	for (unsigned slot = 0; slot < world->node_count; slot++)
 		world->nodes[slot].sync_delay_us = 0;
 	story_start(world, VICTIM);
+}
+
+static void play_slow_election(struct world *world)
+{
+	elect_with_slow_syncs(world, 600);
+}
+
+/* Writes can still succeed with these syncs, so elections must too. */
+static void play_slowest_election(struct world *world)
+{
+	elect_with_slow_syncs(world, 1500);
 }
 
 static void play_full_disk(struct world *world)
@@ -355,6 +368,7 @@ static const struct scenario scenarios[] = {
 		play_address_return },
 	{ "slow-leader", "a leader's syncs take 300 ms", plain, play_slow_disk },
 	{ "slow-election", "a leader dies while every node's syncs take 600 ms", plain, play_slow_election },
+	{ "slowest-election", "the same with syncs of 1.5 s", plain, play_slowest_election },
 	{ "full-leader", "a leader's disk fills up", plain, play_full_disk },
 	{ "clock-step", "a leader's wall clock is 8 hours ahead, then behind", stepping, play_clock_step },
 	{ "clock-boot", "the only copy of a shard starts without peers, with its clock ahead", plain, play_clock_boot },
