@@ -26,7 +26,7 @@ static enum status inject_fault(void *arg, enum backup_call call, const char *na
 		return STATUS_CANNOT_CONNECT;
 	if (target->refuses_puts && call == BACKUP_CALL_PUT)
 		return STATUS_CANNOT_CONNECT;
-	if (target->refuses_rules && call == BACKUP_CALL_PUT && strncmp(name, "rules/", strlen("rules/")) == 0)
+	if (target->refused_part != NULL && call == BACKUP_CALL_PUT && strstr(name, target->refused_part) != NULL)
 		return STATUS_CANNOT_CONNECT;
 	target->puts += call == BACKUP_CALL_PUT_DONE;
 	if (call == BACKUP_CALL_PUT_DONE)

@@ -126,20 +126,31 @@ static void play_ranges(struct world *world)
 		world_fail(world, "no split or no merge: the run does not count");
 }
 
+static void split_first_shard(struct world *world)
+{
+	struct change change = { .kind = CHANGE_SHARD_SPLIT, .range.shard = world_newest_map(world)->shards[0].id };
+
+	found_change_async(world, &change);
+	story_wait_ms(world, 5000);
+}
+
+static void request_merge(struct world *world)
+{
+	const struct cluster_map *map = world_newest_map(world);
+	struct change change = {
+		.kind = CHANGE_SHARD_MERGE, .range.shard = map->shards[0].id, .range.merged = map->shards[1].id
+	};
+
+	found_change_async(world, &change);
+}
+
 static void play_dead_target(struct world *world)
 {
 	const struct backup_result first = backups_complete(world, true);
-	const struct cluster_map *map = world_newest_map(world);
-	struct change change = { .kind = CHANGE_SHARD_SPLIT, .range.shard = map->shards[0].id };
 
 	set_target_down(world, 55000);
-	found_change_async(world, &change);
-	story_wait_ms(world, 5000);
-	map = world_newest_map(world);
-	change = (struct change){
-		.kind = CHANGE_SHARD_MERGE, .range.shard = map->shards[0].id, .range.merged = map->shards[1].id
-	};
-	found_change_async(world, &change);
+	split_first_shard(world);
+	request_merge(world);
 	story_wait_ms(world, 45000);
 	if (ranges_done(world, OPERATION_MERGE) == 0)
 		world_fail(world, "a target that is down holds up a merge");
@@ -147,6 +158,32 @@ static void play_dead_target(struct world *world)
 	if (backups_complete(world, false).outcome == BACKUP_COMPLETE &&
 		world_newest_map(world)->backup.streams[0].base == first.id)
 		world_fail(world, "a merge removed a log that was not archived, and no full backup followed");
+}
+
+/* The stream has no base yet, but the backup that is about to become one needs every change after its cut. */
+static void play_merge_after_cut(struct world *world)
+{
+	struct sim_target *target = &world->backups->targets[TARGET_EU];
+
+	backups_request(world, true, 0);
+	for (unsigned ms = 0; ms < 30000 && world_newest_map(world)->backup.run.stage != BACKUP_SEAL; ms++)
+		story_wait_ms(world, 1);
+	const struct backup_result first = { .id = world_newest_map(world)->backup.run.id };
+
+	target->refused_part = "/world/"; /* The shards that are merged pass the cut, but the backup cannot end. */
+	split_first_shard(world);	  /* After the scan, because a merge would otherwise cause another. */
+	target->refuses_puts = true;
+	world->stats.faults++;
+	request_merge(world);
+	story_wait_ms(world, 8000);
+	if (first.id == 0 || world_newest_map(world)->backup.run.id != first.id)
+		world_fail(world, "the backup has not waited for its target: the run does not count");
+	target->refuses_puts = false;
+	target->refused_part = NULL;
+	story_wait_ms(world, 10000);
+	if (ranges_done(world, OPERATION_MERGE) == 0)
+		world_fail(world, "the merge does not end once the target works");
+	expect_no_gap(world, first);
 }
 
 static void play_moves(struct world *world)
@@ -327,7 +364,7 @@ static void play_rules(struct world *world)
 	story_wait_ms(world, 5000);
 	const struct backup_result first = backups_complete(world, true);
 
-	world->backups->targets[TARGET_EU].refuses_rules = true;
+	world->backups->targets[TARGET_EU].refused_part = "rules/";
 	world->stats.faults++;
 	story_apply_world(world, true, 3);
 	story_wait_ms(world, 8000);
@@ -336,7 +373,7 @@ static void play_rules(struct world *world)
 	stored_backups_each(world, count_named, &named);
 	if (named.segments + named.watermarks != 0)
 		world_fail(world, "the rules did not change: the run does not count");
-	world->backups->targets[TARGET_EU].refuses_rules = false;
+	world->backups->targets[TARGET_EU].refused_part = NULL;
 	world->silent = ~0U;
 	story_wait_ms(world, 15000);
 	world->silent = 0;
@@ -663,6 +700,8 @@ static const struct scenario scenarios[] = {
 	{ "backup-moves", "replicas move and start from snapshots; the archive has no gap", short_logs, play_moves },
 	{ "backup-idle", "watermarks keep idle shards restorable, and are rare in an idle cluster", backed_up,
 		play_idle },
+	{ "backup-first-merge", "a merge is due while the target fails and the first backup has passed its cut",
+		with_ranges, play_merge_after_cut },
 	{ "backup-bundles", "bundles are merged, also while the target fails, and never across a full backup", lan,
 		play_bundles },
 	{ "backup-scans", "leaders and ranges change during slow scans", with_ranges, play_scans },

@@ -445,6 +445,16 @@ void capture_flush_requested(struct node *node, const struct verb_call *call)
 	verb_reply(node, call, STATUS_OK, flush_is_pending(all, restart) ? "pending" : "");
 }
 
+/* Whether a backup relies on the shard's changes, and meta would not know that they are missing. The gap that a shard
+ * reports ends with the shard, so a full backup must first have returned to its scan. */
+static bool is_relied_on(
+	const struct cluster_map *map, const struct backup_stream *wanted, const struct archive_stream *applied)
+{
+	if (wanted->role == BACKUP_ROLE_FULL && (map->backup.run.stage != BACKUP_SCAN || !applied->gap))
+		return true;
+	return wanted->base != 0 && !wanted->gap;
+}
+
 /* A merge removes its source's log. It may fence the source only while archiving works, and switch only once the log
  * is archived up to the fence. A target that keeps failing gets a gap instead, and then holds up nothing. */
 static bool capture_needs_log(struct node *node, const struct hosted *source)
@@ -461,7 +471,8 @@ static bool capture_needs_log(struct node *node, const struct hosted *source)
 		if (own == NULL || wanted == NULL)
 			return true;
 		const bool stuck = own->changes.fault.text[0] != '\0' || has_tried_for(node, &own->changes, STUCK_MS);
-		if (stuck ? wanted->base != 0 && !wanted->gap : applied->position.index < marks->open.index)
+		if (stuck ? is_relied_on(node_map_in_force(node), wanted, applied)
+			  : applied->position.index < marks->open.index)
 			return true;
 	}
 	return false;
