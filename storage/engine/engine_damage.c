@@ -54,7 +54,7 @@ static enum status status_of(const char *message)
 	if (error != 0)
 		return error == ENOSPC ? STATUS_NO_SPACE : io_error_record(error);
 	if (engine_message_disk_error(message) == ENGINE_READ_ERROR ||
-		strstr(message, ENGINE_MISSING_MESSAGE) != NULL ||
+		strstr(message, ENGINE_MISSING_MESSAGE) != NULL || strstr(message, ENGINE_HEADER_MESSAGE) != NULL ||
 		strncmp(message, "Corruption", strlen("Corruption")) == 0 || strstr(message, "Corruption:") != NULL)
 		return STATUS_CORRUPT;
 	return io_error_record(EIO);

@@ -46,7 +46,7 @@ struct cipher_deleter {
 };
 using cipher_ptr = unique_ptr<file_cipher, cipher_deleter>;
 
-/* engine_failed() turns these back into statuses. */
+/* engine_failed() turns these back into statuses. RocksDB asserts in places that a failed read is an I/O error. */
 IOStatus io_status(enum status status, const string &path)
 {
 	switch (status) {
@@ -55,7 +55,7 @@ IOStatus io_status(enum status status, const string &path)
 	case STATUS_KEY_UNAVAILABLE:
 		return IOStatus::IOError(ENGINE_KEY_MESSAGE, path);
 	case STATUS_CORRUPT:
-		return IOStatus::Corruption("damaged encryption header", path);
+		return IOStatus::IOError(ENGINE_HEADER_MESSAGE, path);
 	case STATUS_NO_MEMORY:
 		return IOStatus::IOError("Cannot allocate memory", path);
 	default:

@@ -16,9 +16,10 @@ struct file_cipher;
 
 /* Part of RocksDB's message for a missing key, whatever kind of error it wraps that in. */
 #define ENGINE_KEY_MESSAGE "the encryption key is not available"
-/* The same for a file that the disk cannot read, and for a table or blob file that has disappeared. */
+/* The same for three kinds of damage. */
 #define ENGINE_UNREADABLE_MESSAGE "the disk cannot read the file"
 #define ENGINE_MISSING_MESSAGE	  "a file with rows is missing"
+#define ENGINE_HEADER_MESSAGE	  "damaged encryption header"
 enum { ENGINE_HEADER_SIZE = 96 };
 
 /* --- engine_env.cc --- */

@@ -595,6 +595,9 @@ static void test_damage_is_corrupt(void **state)
 		assert_int_equal(engine_label_read(shared, ID, &label), STATUS_CORRUPT);
 		flip_byte(find_file("shards/*.label"), offsets[i]);
 	}
+	flip_byte(find_file("shards/*/IDENTITY"), 50); /* Only its header matters. */
+	assert_int_equal(engine_open(shared, ID, false, &engine), STATUS_CORRUPT);
+	flip_byte(find_file("shards/*/IDENTITY"), 50);
 	open_engine(ID, false);
 	check_rows(ROWS, 0);
 }
