@@ -104,7 +104,8 @@ static void test_a_stale_term_can_still_vote_and_be_heard(void **state)
 		cluster->nodes[1 - stale].disk.term = 9;
 		node_start(cluster, 0, true);
 		node_start(cluster, 1, true);
-		unsigned leader = await_leader(cluster, 5000);
+		/* Nine terms without an entry mean a timeout of 8 s, and a random delay of up to as much. */
+		unsigned leader = await_leader(cluster, 17000);
 		assert_true(status_of(cluster, leader).term >= 10);
 		cluster_free(cluster);
 	}
