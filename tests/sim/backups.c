@@ -24,8 +24,6 @@ static enum status inject_fault(void *arg, enum backup_call call, const char *na
 		return STATUS_OK;
 	if (world->now_ns < target->down_until_ns || prng_chance(&current->prng, target->fault_ppm))
 		return STATUS_CANNOT_CONNECT;
-	if (target->refuses_puts && call == BACKUP_CALL_PUT)
-		return STATUS_CANNOT_CONNECT;
 	if (target->refused_part != NULL && call == BACKUP_CALL_PUT && strstr(name, target->refused_part) != NULL)
 		return STATUS_CANNOT_CONNECT;
 	target->puts += call == BACKUP_CALL_PUT_DONE;

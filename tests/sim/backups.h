@@ -13,9 +13,8 @@ struct sim_target {
 	struct backup_key master, catalog;
 	struct backup_memory memory;
 	uint64_t puts;
-	uint64_t down_until_ns;	  /* Every call fails until then. */
-	const char *refused_part; /* Puts fail if their name contains this. */
-	bool refuses_puts;
+	uint64_t down_until_ns;	      /* Every call fails until then. */
+	const char *refused_part;     /* Puts fail if their name contains this; "" for all, NULL for none. */
 	bool is_directory;	      /* For the nodes that open it from now on. */
 	uint32_t fault_ppm;	      /* Of calls that fail at other times. */
 	struct backup_target removed; /* Its last entry in the map, once it has been removed. */

@@ -172,13 +172,12 @@ static void play_merge_after_cut(struct world *world)
 
 	target->refused_part = "/world/"; /* The shards that are merged pass the cut, but the backup cannot end. */
 	split_first_shard(world);	  /* After the scan, because a merge would otherwise cause another. */
-	target->refuses_puts = true;
+	target->refused_part = "";
 	world->stats.faults++;
 	request_merge(world);
 	story_wait_ms(world, 8000);
 	if (first.id == 0 || world_newest_map(world)->backup.run.id != first.id)
 		world_fail(world, "the backup has not waited for its target: the run does not count");
-	target->refuses_puts = false;
 	target->refused_part = NULL;
 	story_wait_ms(world, 10000);
 	if (ranges_done(world, OPERATION_MERGE) == 0)

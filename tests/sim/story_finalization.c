@@ -224,7 +224,7 @@ static void erase_and_move(struct world *world, unsigned number)
 	eraser_delete(key_of("eu/", number, key));
 	eraser_begin_purge_of(bytes_text(key));
 	AWAIT(world, run.eraser->purge.finished, "a receipt");
-	if ((run.eraser->purge.status == STATUS_OK) == run.target->refuses_puts)
+	if ((run.eraser->purge.status == STATUS_OK) == (run.target->refused_part != NULL))
 		world_fail(world, "a receipt is wrong about the target: %s", run.eraser->purge.message);
 	story_wait_ms(world, 2000);
 }
@@ -271,7 +271,7 @@ static bool erase_at_old_level(struct world *world)
 
 	store_bulk(world, &own);
 	store_bulk(world, &drill);
-	run.target->refuses_puts = true;
+	run.target->refused_part = "";
 	erase_and_move(world, WAITING_ERASED);
 	for (unsigned i = WAITING_ERASED; i < SUBJECTS; i++)
 		run.row_versions[i] = outbox_version(i);
@@ -395,7 +395,7 @@ static void reach_new_target(struct world *world)
 	world->backups->targets[TARGET_US].removed.place = (struct place){ "eu" };
 	backups_add_again(world, TARGET_US);
 	AWAIT(world, new_target_has_all(world), "the old erasures to reach a new target");
-	run.target->refuses_puts = false;
+	run.target->refused_part = NULL;
 	AWAIT(world, outbox_version(WAITING_ERASED) == 0 && outbox_version(WAITING_MOVED) == 0, "empty outboxes");
 	AWAIT(world, count_lines(world) == 0, "EXCLUSIONS to drain");
 }

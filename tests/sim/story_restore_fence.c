@@ -516,11 +516,11 @@ static void play_locked(struct world *world)
 	(void)eraser_start(world, world->nodes[0].region);
 	if (!back_up_names(world, 1))
 		return;
-	target->refuses_puts = true;
+	target->refused_part = "";
 	eraser_delete(bytes_text(run.victim->text));
 	AWAIT(world, victim_is_gone(world, HOME) && victim_is_gone(world, DIRECTORY), "the erasure of a subject");
 	set_key_access(world, KEY_REVOKED);
-	target->refuses_puts = false;
+	target->refused_part = NULL;
 	struct restore_job *job = start_held_job(world);
 
 	AWAIT(world, job->writes > 0 || job->ended, "a job while its home is locked");

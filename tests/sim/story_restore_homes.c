@@ -103,7 +103,7 @@ static void move_and_erase(struct world *world)
 {
 	char text[TEXT_MAX];
 
-	run.target->refuses_puts = true;
+	run.target->refused_part = "";
 	move_to(world, ERASED, "second");
 	move_to(world, MOVED, "second");
 	eraser_delete(key_of(ERASED, text));
@@ -126,7 +126,7 @@ static void stop_second(struct world *world)
 	story_kill(world, run.second.leader, true);
 	story_kill(world, run.second.second, true);
 	story_whole_again(world);
-	run.target->refuses_puts = false;
+	run.target->refused_part = NULL;
 	story_wait_ms(world, 5000);
 }
 
@@ -213,7 +213,7 @@ static void on_suspend(struct world *world, void *arg, uint64_t suspends, struct
 
 static void suspend_second(struct world *world)
 {
-	run.target->refuses_puts = false;
+	run.target->refused_part = NULL;
 	world->stats.faults++;
 	on_suspend(world, NULL, true, NULL);
 	world_at(world, world->now_ns + SUSPENDED_MS * UINT64_C(1000000), on_suspend, NULL, false, NULL);
