@@ -89,16 +89,16 @@ static uint64_t turn_ns(struct group *group, uint64_t election_ns)
  * interrupts the previous one for ever. Terms without a log entry count such failures, alike on every replica, so the
  * timeout doubles with every second one.
  *
- * Each of the two syncs may first wait for a running one. Whatever the lease, the timeout therefore grows to four of
- * the slowest syncs with which a write still commits in time. */
+ * Each sync may first wait for a running one, so a vote can take four. The limit allows for syncs of almost 2 s,
+ * however short the lease is. A long lease raises the limit. */
 static uint64_t backed_off_election_ns(const struct group *group)
 {
-	enum { DOUBLINGS_MAX = 16, FACTOR_REACHED = 8, TIMEOUT_REACHED_US = 8000000 };
+	enum { DOUBLINGS_MAX = 16, LIMIT_FACTOR = 8, LIMIT_US = 8000000 };
 	const uint64_t last_term = log_last_term(group);
 	const uint64_t failures = group->term > last_term ? group->term - last_term - 1 : 0;
 	const uint64_t election_ns = group_election_ns(group);
-	const uint64_t longest_ns = max_u64(FACTOR_REACHED * election_ns, us_ns(TIMEOUT_REACHED_US));
-	return min_u64(election_ns << min_u64(failures / 2, DOUBLINGS_MAX), longest_ns);
+	const uint64_t limit_ns = max_u64(LIMIT_FACTOR * election_ns, us_ns(LIMIT_US));
+	return min_u64(election_ns << min_u64(failures / 2, DOUBLINGS_MAX), limit_ns);
 }
 
 /* An impaired node lets every other voter try first, but still leads if none of them can. A former leader does not

@@ -16,7 +16,7 @@ struct file_cipher;
 
 /* Part of RocksDB's message for a missing key, whatever kind of error it wraps that in. */
 #define ENGINE_KEY_MESSAGE "the encryption key is not available"
-/* The same for three kinds of damage. */
+/* The same for an unreadable file, a missing table or blob file, and a damaged header. */
 #define ENGINE_UNREADABLE_MESSAGE "the disk cannot read the file"
 #define ENGINE_MISSING_MESSAGE	  "a file with rows is missing"
 #define ENGINE_HEADER_MESSAGE	  "damaged encryption header"

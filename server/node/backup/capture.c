@@ -445,8 +445,8 @@ void capture_flush_requested(struct node *node, const struct verb_call *call)
 	verb_reply(node, call, STATUS_OK, flush_is_pending(all, restart) ? "pending" : "");
 }
 
-/* Whether a backup relies on the shard's changes, and meta would not know that they are missing. The gap that a shard
- * reports ends with the shard, so a full backup must first have returned to its scan. */
+/* Whether a backup needs the shard's unarchived changes, and meta has not recorded them as a gap. A merge removes the
+ * shard and its report of the gap, so a running full backup must first have returned to its scan. */
 static bool is_relied_on(
 	const struct cluster_map *map, const struct backup_stream *wanted, const struct archive_stream *applied)
 {
