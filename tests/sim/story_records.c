@@ -392,6 +392,7 @@ static void reach_target(struct world *world)
 	AWAIT(world, replica_stores_all(world), "a replica's own delivery");
 	AWAIT(world, holdings_of(world, TARGET_EU).distinct == run.erased_count + INHERITED, "the records' delivery");
 	AWAIT(world, deliveries_are_logged(world), "the shards' positions");
+	story_wait_ms(world, TICK_MS); /* A merge of the new batches changes their number. */
 	const size_t batches = holdings_of(world, TARGET_EU).batches;
 	const int leader = story_leader_slot_of(world, home_shards(world, &count)->id);
 
