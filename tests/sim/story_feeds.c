@@ -244,6 +244,36 @@ static void play_erasures(struct world *world)
 	world->step_filter = NULL;
 }
 
+static bool drop_entry_removal(struct world *world, uint64_t from, const struct message_subject_step *step)
+{
+	(void)world, (void)from;
+	return step->kind != SUBJECT_STEP_REMOVE;
+}
+
+/* The erasure's job waits for the directory's answer, while the subject is created again in the other home. */
+static void play_early_successor(struct world *world)
+{
+	struct rig_subject erased = { .kind = SUBJECT_BY_SEGMENT, .key_count = 1 };
+	struct rig rig;
+
+	if (!rig_init(&rig, world))
+		return;
+	create_subject(&rig, &erased);
+	feeds_add_unread(world, "seg/", NULL, 0);
+	world->step_filter = drop_entry_removal;
+	rig_propose_job(&rig, &erased, true);
+	story_wait_ms(world, 1500);
+	struct rig_subject successor = erased;
+
+	successor.home = 1;
+	create_subject(&rig, &successor);
+	world->step_filter = NULL;
+	story_wait_ms(world, 2500);
+	if (rig_marker(&rig, &erased, rig_await_leader(&rig, &erased, erased.home)).state != SUBJECT_TOMBSTONE)
+		world_fail(world, "the erasure has not finished");
+	run_job(&rig, &successor, false); /* A home scrubs only while it does not have the subject. */
+}
+
 /* Gives the subject's shard a leader that is not in these slots (bits), and returns its slot. */
 static unsigned lead_elsewhere(const struct rig *rig, const struct rig_subject *subject, unsigned home, unsigned slots)
 {
@@ -359,6 +389,8 @@ static const struct scenario scenarios[] = {
 	{ "feed-creation", "a subject moves to a home that has not heard of a new feed", with_few_keys, play_creation },
 	{ "feed-successor", "an erased subject is created again in a home that has not heard of a new feed",
 		with_few_keys, play_successor },
+	{ "feed-early-successor", "a subject is created again in another home before its erasure's job ends",
+		with_few_keys, play_early_successor },
 	{ "feed-erasures", "subjects move, are erased and are created again while no consumer runs", with_few_keys,
 		play_erasures },
 	{ "feed-backlog", "unread changes pass through splits, merges, rebinds and a power cut", with_moves,

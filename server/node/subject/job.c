@@ -84,11 +84,7 @@ static void end_job(struct job *job)
 {
 	struct node *node = job->runner->node;
 	const bool finished = job->progress.phase == JOB_DONE;
-	struct subject subject;
 
-	if (finished && job->progress.erases && job_subject(job, &subject))
-		feeds_scrub_erased(
-			node, job->runner->hosted, ERASE_SUBJECT, buffer_bytes(job->name), job->marker_version, true);
 	stop_work(job);
 	subject_jobs_state(node)->finished += finished && !job->progress.only_aliases; /* That was never queued. */
 	subject_jobs_state(node)->retried += !finished;
@@ -160,12 +156,26 @@ static void begin_command(struct job *job, const struct subject *subject)
 	job_add_call(job, pack_result(&parts));
 }
 
+/* FQ8: the ERASING marker's version separates the subject's events from a successor's, in every home. The tombstone's
+ * does not, because another home can create the successor as soon as the entry is gone. */
+static void scrub_feeds(const struct job *job)
+{
+	struct subject subject;
+
+	assert(job->progress.marker.state == SUBJECT_ERASING);
+	if (job_subject(job, &subject))
+		feeds_scrub_erased(job->runner->node, job->runner->hosted, ERASE_SUBJECT, buffer_bytes(job->name),
+			job->marker_version, true);
+}
+
 static void end_phase(struct job *job)
 {
 	const enum job_phase phase = job->progress.phase;
 
 	assert(job->call_count == 0 && job->values == NULL && !job->failed);
 	assert(job->key_count == 0 || phase != JOB_COPY_FROZEN); /* J1: the destination has every key. */
+	if (phase == JOB_BURY && job->progress.erases)
+		scrub_feeds(job);
 	if (job->writes_marker)
 		job->marker_version = job->answer_version;
 	job_advance(&job->progress, job->writes_marker ? &job->written : NULL, job->answer_version);
