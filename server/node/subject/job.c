@@ -156,8 +156,8 @@ static void begin_command(struct job *job, const struct subject *subject)
 	job_add_call(job, pack_result(&parts));
 }
 
-/* FQ8: the ERASING marker's version separates the subject's events from a successor's, in every home. The tombstone's
- * does not, because another home can create the successor as soon as the entry is gone. */
+/* FQ8: the ERASING marker's version separates the subject's events from a successor's in another home, if their clocks
+ * agree within 2 s. The tombstone's does not, because the successor can be created as soon as the entry is gone. */
 static void scrub_feeds(const struct job *job)
 {
 	struct subject subject;
