@@ -8,6 +8,7 @@
 #include "policy/backup/change.h"
 #include "server/node/backup/access.h"
 #include "server/node/node_internal.h"
+#include "storage/backup/names.h"
 #include "tests/sim/found.h"
 
 #define URL_PREFIX "file:///"
@@ -26,6 +27,9 @@ static enum status inject_fault(void *arg, enum backup_call call, const char *na
 		return STATUS_CANNOT_CONNECT;
 	if (target->refused_part != NULL && call == BACKUP_CALL_PUT && strstr(name, target->refused_part) != NULL)
 		return STATUS_CANNOT_CONNECT;
+	if (call == BACKUP_CALL_PUT && target->manifest_reply_ns > world->job_end_ns &&
+		bytes_starts_with(bytes_text(name), bytes_text(BACKUP_MANIFESTS_PREFIX)))
+		world->job_end_ns = target->manifest_reply_ns;
 	target->puts += call == BACKUP_CALL_PUT_DONE;
 	if (call == BACKUP_CALL_PUT_DONE)
 		world_log(world, "target %s has %s", target->name, name);

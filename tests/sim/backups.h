@@ -15,6 +15,7 @@ struct sim_target {
 	uint64_t puts;
 	uint64_t down_until_ns;	      /* Every call fails until then. */
 	const char *refused_part;     /* Puts fail if their name contains this; "" for all, NULL for none. */
+	uint64_t manifest_reply_ns;   /* A put of a manifest is not answered before then. */
 	bool is_directory;	      /* For the nodes that open it from now on. */
 	uint32_t fault_ppm;	      /* Of calls that fail at other times. */
 	struct backup_target removed; /* Its last entry in the map, once it has been removed. */

@@ -185,6 +185,38 @@ static void play_merge_after_cut(struct world *world)
 	expect_no_gap(world, first);
 }
 
+/* Meta records no gap while a backup commits, and the source's stream starts again before the commit ends. */
+static void play_merge_during_commit(struct world *world)
+{
+	struct sim_target *target = &world->backups->targets[TARGET_EU];
+
+	target->manifest_reply_ns = world->now_ns + 70 * (uint64_t)WORLD_SECOND;
+	backups_request(world, true, 0);
+	story_wait_ms(world, 5000);
+	split_first_shard(world);
+	const uint64_t first = world_newest_map(world)->backup.run.id;
+
+	target->refused_part = "/changes/";
+	world->stats.faults++;
+	request_merge(world);
+	story_wait_ms(world, 35000);
+	target->refused_part = NULL;
+	story_wait_ms(world, 20000);
+	const struct backup_run *run = &world_newest_map(world)->backup.run;
+
+	if (run->id != first || run->stage != BACKUP_COMMIT)
+		world_fail(world, "the backup has not waited for its manifest: the run does not count");
+	story_wait_ms(world, 20000);
+	if (ranges_done(world, OPERATION_MERGE) == 0)
+		world_fail(world, "the merge does not end once the backup has");
+	(void)backups_complete(world, false);
+	const struct backup_state *state = &world_newest_map(world)->backup;
+
+	for (uint32_t i = 0; i < state->result_count; i++)
+		if (state->results[i].outcome != BACKUP_COMPLETE)
+			world_fail(world, "meta did not know of a gap: %s", state->results[i].cause);
+}
+
 static void play_moves(struct world *world)
 {
 	const struct backup_result first = backups_complete(world, true);
@@ -701,6 +733,8 @@ static const struct scenario scenarios[] = {
 		play_idle },
 	{ "backup-first-merge", "a merge is due while the target fails and the first backup has passed its cut",
 		with_ranges, play_merge_after_cut },
+	{ "backup-commit-merge", "a merge gives up on a failing target while a backup waits to store its manifest",
+		with_ranges, play_merge_during_commit },
 	{ "backup-bundles", "bundles are merged, also while the target fails, and never across a full backup", lan,
 		play_bundles },
 	{ "backup-scans", "leaders and ranges change during slow scans", with_ranges, play_scans },

@@ -276,9 +276,10 @@ static void on_job_run(struct world *world, void *arg, uint64_t incarnation, str
 	struct world_job *job = arg;
 
 	(void)bytes;
+	world->job_end_ns = world->now_ns;
 	if (!job->over)
 		job->job(job->arg);
-	world_at(world, world->now_ns + prng_below(&world->disk, 1000 * world->knobs.job_late_us), on_job_done, job,
+	world_at(world, world->job_end_ns + prng_below(&world->disk, 1000 * world->knobs.job_late_us), on_job_done, job,
 		incarnation, NULL);
 }
 

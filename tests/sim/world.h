@@ -166,6 +166,8 @@ struct world {
 	uint64_t health_lost_until_ns;		    /* Health probes are dropped until then. */
 	uint64_t adopts_lost_until_ns;		    /* So are batches of moving keys. */
 	uint64_t silent_group;			    /* If not 0, this group's messages are dropped. */
+	/* When the running pool job ends. A model that makes the job hang raises it. */
+	uint64_t job_end_ns;
 	/* Sees every step of a subject's job that is sent, and drops it by returning false. May be NULL. */
 	bool (*step_filter)(struct world *world, uint64_t from, const struct message_subject_step *step);
 	/* Sees every reply to a client, and consumes it by returning false. May be NULL. */

@@ -471,8 +471,9 @@ static bool capture_needs_log(struct node *node, const struct hosted *source)
 		if (own == NULL || wanted == NULL)
 			return true;
 		const bool stuck = own->changes.fault.text[0] != '\0' || has_tried_for(node, &own->changes, STUCK_MS);
-		if (stuck ? is_relied_on(node_map_in_force(node), wanted, applied)
-			  : applied->position.index < marks->open.index)
+		if ((stuck || applied->gap) && is_relied_on(node_map_in_force(node), wanted, applied))
+			return true;
+		if (!stuck && applied->position.index < marks->open.index)
 			return true;
 	}
 	return false;

@@ -18,7 +18,8 @@ enum {
 	WINDOW_BYTES = 8 << 20, /* Unacknowledged; then no further round is read. */
 	LOG_PERIOD_MS = 100,	/* Between rounds that only follow the log. */
 	CHECKPOINT_MS = 1000,
-	HANDOVER_MS = 3000, /* Plus two lease times; then the fences are lifted. */
+	QUIET_WAIT_MS = 10000, /* A merge that is held for longer is logged. */
+	HANDOVER_MS = 3000,    /* Plus two lease times; then the fences are lifted. */
 };
 
 struct copy_source {
@@ -34,6 +35,7 @@ struct copy_source {
 	uint64_t round_ns;	   /* When the last round began. */
 	uint64_t checkpoint_ns;	   /* When the last checkpoint was proposed. */
 	enum copy_outcome trouble; /* COPY_LOG_LOST or COPY_KEY_STUCK, to be reported; else 0. */
+	bool wait_logged;	   /* The log has said why the merge is held. */
 	bool overtaken;		   /* The stream must be rewound. */
 };
 
@@ -296,10 +298,16 @@ static void report_step(struct node *node, struct copy_source *source, const str
 {
 	const struct copy_checkpoint *queued = &source->stream.queued.at;
 
-	if (map_operation_awaits(operation, source->task.hosted->group) &&
-		(operation->kind != OPERATION_MERGE || !holds_merge(node, source->task.hosted)))
+	if (!map_operation_awaits(operation, source->task.hosted->group))
+		return;
+	if (operation->kind != OPERATION_MERGE || !holds_merge(node, source->task.hosted)) {
 		moves_report(node, &source->task, operation, COPY_STEP_DONE,
 			queued->keys > 0 ? queued->keys : queued->sent_rows);
+	} else if (!source->wait_logged && period_elapsed(node_now_ns(node), source->stage_ns, QUIET_WAIT_MS * MS_NS)) {
+		source->wait_logged = true;
+		log_warn("a merge waits for a backup or a restore; run `domctl doctor`",
+			LOG_U("operation", operation->id), LOG_H("group", source->task.hosted->group));
+	}
 }
 
 static void run_stream(struct node *node, struct copy_source *source, const struct map_operation *operation)
