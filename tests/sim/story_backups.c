@@ -51,6 +51,12 @@ static void erasing(struct world_knobs *knobs)
 	knobs->erased_in_time = true;
 }
 
+static void without_copy_check(struct world_knobs *knobs)
+{
+	backed_up(knobs);
+	knobs->check_interval_us = 0; /* A check writes log entries. */
+}
+
 static void lan(struct world_knobs *knobs)
 {
 	backed_up(knobs);
@@ -242,8 +248,11 @@ static void play_idle(struct world *world)
 	const uint64_t committed = checkers_committed(world);
 	const size_t objects = target->memory.count;
 	story_wait_ms(world, 15000);
-	if (target->memory.count != objects || checkers_committed(world) > committed + 20)
-		world_fail(world, "idle shards wrote objects or log entries");
+	if (target->memory.count != objects)
+		world_fail(world, "idle shards took the target from %zu objects to %zu", objects, target->memory.count);
+	if (checkers_committed(world) > committed + 20)
+		world_fail(world, "idle shards wrote %llu log entries",
+			(unsigned long long)(checkers_committed(world) - committed));
 	backups_check_time(world, world_wall_us(world) - 8000000);
 	story_wait_ms(world, 30000);
 	const uint64_t puts = target->puts;
@@ -729,7 +738,7 @@ static const struct scenario scenarios[] = {
 	{ "backup-dead", "a merge goes on although the target stays down, and a full backup follows", with_ranges,
 		play_dead_target },
 	{ "backup-moves", "replicas move and start from snapshots; the archive has no gap", short_logs, play_moves },
-	{ "backup-idle", "watermarks keep idle shards restorable, and are rare in an idle cluster", backed_up,
+	{ "backup-idle", "watermarks keep idle shards restorable, and are rare in an idle cluster", without_copy_check,
 		play_idle },
 	{ "backup-first-merge", "a merge is due while the target fails and the first backup has passed its cut",
 		with_ranges, play_merge_after_cut },
