@@ -81,7 +81,7 @@ bool story_insist(struct world *world, uint8_t kind, uint64_t node, uint8_t stat
 			return true;
 		story_wait_ms(world, 1000);
 	}
-	world_fail(world, "node %llu: change %u is never taken", (unsigned long long)node, kind);
+	world_fail(world, "node %llu: change %u is never taken: %s", (unsigned long long)node, kind, found_detail());
 	return false;
 }
 

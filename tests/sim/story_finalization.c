@@ -112,10 +112,13 @@ static void add_lines(struct world *world, struct exclusions *list)
 	for (unsigned slot = 0; slot < world->node_count; slot++) {
 		const struct exclusion_target *targets = backup_exclusions_state(world->nodes[slot].node)->targets;
 
-		for (const struct exclusion_target *at = targets; at < targets + BACKUP_TARGETS_MAX; at++)
+		for (const struct exclusion_target *at = targets; at < targets + BACKUP_TARGETS_MAX; at++) {
+			if (backup_target_find(&world_newest_map(world)->backup, at->id) == NULL)
+				continue; /* A removed target's queue stays in memory until its slot is needed. */
 			for (size_t i = 0; i < at->queued; i++)
 				if (!at->queue[i].in_outbox)
 					add(list, &at->queue[i]);
+		}
 	}
 }
 

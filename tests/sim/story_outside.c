@@ -259,6 +259,17 @@ static void pair(struct world_knobs *knobs)
 	knobs->regions = 4;
 }
 
+static bool is_last_in_region(const struct world *world, uint64_t id)
+{
+	const struct cluster_map *map = world_newest_map(world);
+	const struct map_node *node = map_node_find(map, id);
+
+	for (const struct map_node *other = map->nodes; other < map->nodes + map->node_count; other++)
+		if (other != node && other->region == node->region && other->state == NODE_ACTIVE)
+			return false;
+	return true;
+}
+
 /* The last two nodes of the map, outside of meta, are down while the third last and all members of meta are
  * decommissioned. Each finds the other, who knows nothing newer, and never the six that do. */
 static void play_stale_pair(struct world *world)
@@ -284,10 +295,13 @@ static void play_stale_pair(struct world *world)
 	story_wait_ms(world, 5000);
 	for (unsigned i = 0; i < 2; i++)
 		story_kill(world, away[i], false);
-	for (unsigned i = 0; i < count; i++)
+	for (unsigned i = 0; i < count; i++) {
+		if (is_last_in_region(world, gone[i])) /* The policies need every region. */
+			continue;
 		if (!story_insist(world, CHANGE_NODE_STATE, gone[i], NODE_DRAINING) ||
 			!story_insist(world, CHANGE_NODE_REMOVE, gone[i], 0))
 			return;
+	}
 	story_wait_ms(world, 15000);
 	for (unsigned i = 0; i < 2; i++)
 		story_start(world, away[i]);
