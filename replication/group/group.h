@@ -215,7 +215,7 @@ struct group_effect {
 		} commit;
 		struct {
 			uint64_t request, index;
-			bool matched; /* This follower's log is known to equal the leader's through `index`. */
+			uint64_t term; /* Of the leader that gave the index; 0 at that leader. */
 		} readable;
 		struct {
 			uint64_t request;
@@ -283,6 +283,8 @@ struct log_position group_last_position(const struct group *group);
 /* The last entry known to be committed, including by an earlier process. Its term is 0 if unknown. */
 struct log_position group_committed_position(const struct group *group);
 bool group_may_read(const struct group *group, uint64_t now_ns);
+/* Whether this follower's log is known to equal that of the leader of `term`, through `index`. */
+bool group_matches_leader(const struct group *group, uint64_t term, uint64_t index);
 bool group_hands_over(const struct group *group); /* leads, and takes nothing more: soon another does, or it goes on */
 bool group_progress(const struct group *group, uint64_t replica, struct group_progress *progress);
 bool group_member_closed(const struct group *group, uint64_t replica); /* As far as this leader was told. */

@@ -51,10 +51,10 @@ static void answer_asker(struct group *group, uint64_t asker, uint64_t nonce, bo
 		follower->read_index = exposed(group);
 }
 
-static void readable(struct group_effects *out, uint64_t request, uint64_t index, bool matched)
+static void readable(struct group_effects *out, uint64_t request, uint64_t index, uint64_t term)
 {
 	struct group_effect *effect = effect_new(out, GROUP_READABLE);
-	effect->readable.matched = matched;
+	effect->readable.term = term;
 	effect->readable.request = request;
 	effect->readable.index = index;
 }
@@ -64,7 +64,7 @@ static void answer(struct group *group, struct waiting_read *read, struct group_
 	assert(group->role == GROUP_LEADER);
 	assert(group->commit >= group->noop_index);
 	if (read->request != 0)
-		readable(out, read->request, exposed(group), false);
+		readable(out, read->request, exposed(group), 0);
 	else
 		answer_asker(group, read->asker, read->nonce, false, out);
 	*read = (struct waiting_read){ 0 };
@@ -125,13 +125,17 @@ void read_answered(struct group *group, const struct message *message, struct gr
 			continue;
 		read->nonce = 0; /* refused: asked again when its time comes */
 		if (!reply->refused) {
-			/* `verified` says nothing about the log of another term's leader. */
-			readable(out, read->request, reply->index,
-				message->term == group->term && reply->index <= group->verified);
+			readable(out, read->request, reply->index, message->term);
 			*read = (struct waiting_read){ 0 };
 		}
 		return;
 	}
+}
+
+/* `verified` says nothing about the log of another term's leader. */
+bool group_matches_leader(const struct group *group, uint64_t term, uint64_t index)
+{
+	return term != 0 && term == group->term && index <= group->verified;
 }
 
 static void ask_leader(struct group *group, struct waiting_read *read, struct group_effects *out)

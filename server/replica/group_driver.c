@@ -144,7 +144,7 @@ static void carry_out(struct driver *driver, const struct group_effect *effect)
 		committed(driver, effect->commit.first, effect->commit.last, effect->commit.degraded);
 		break;
 	case GROUP_READABLE:
-		driver_round_ready(driver, effect->readable.request, effect->readable.index, effect->readable.matched);
+		driver_round_ready(driver, effect->readable.request, effect->readable.index, effect->readable.term);
 		break;
 	case GROUP_REFUSE:
 		refused(driver, effect);
@@ -267,6 +267,8 @@ static void group_received(struct driver *driver, const struct message *message,
 	}
 	driver_step(driver, &event, time);
 	driver->incoming = NULL;
+	if (message->kind == MESSAGE_APPEND && !driver->failed)
+		driver_rounds_appended(driver);
 	if (message->kind == MESSAGE_APPEND_REPLY && !driver->failed)
 		driver_log_tail_trim(
 			driver); /* it may have been the last that somebody lacked; an idle replica has no turn */

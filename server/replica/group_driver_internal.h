@@ -61,6 +61,7 @@ struct fence {
 struct read_round {
 	uint64_t request; /* 0: free */
 	uint64_t index;
+	uint64_t unmatched_term; /* Of the leader that gave the index; 0 once the log has its entries. */
 	uint64_t asked_ns;
 	bool ready; /* index is known */
 	struct tokens tokens;
@@ -183,6 +184,7 @@ struct driver {
 	struct refusals refusals;
 	struct tokens reads_gathered;
 	struct read_round rounds[GROUP_READS_MAX];
+	bool rounds_await_entries; /* A round may have an `unmatched_term`. */
 	uint64_t read_request, change_request;
 	struct driver_refusal refusal;
 	struct forwards forwards;
@@ -249,9 +251,10 @@ struct driver *driver_allocate(void); /* Zeroed, with the features' states. NULL
 void driver_members_watch(struct driver *driver);
 
 /* group_driver_propose.c */
-void driver_round_ready(struct driver *driver, uint64_t request, uint64_t index, bool matched);
+void driver_round_ready(struct driver *driver, uint64_t request, uint64_t index, uint64_t term);
 uint64_t driver_round_deadline(const struct driver *driver);
 void driver_round_refused(struct driver *driver, uint64_t request, enum status status, uint64_t leader);
+void driver_rounds_appended(struct driver *driver);
 void driver_rounds_applied(struct driver *driver);
 void driver_rounds_look_again(struct driver *driver);
 void driver_waiters_lost(struct driver *driver, uint64_t first);

@@ -547,7 +547,29 @@ static void round_serve_unwritten(struct driver *driver, struct read_round *roun
 	tokens_deinit(&ready);
 }
 
-void driver_round_ready(struct driver *driver, uint64_t request, uint64_t index, bool matched)
+static void round_check_log(struct driver *driver, struct read_round *round)
+{
+	if (round->unmatched_term == 0 || round->index <= driver->applied)
+		return;
+	if (!group_matches_leader(driver->group, round->unmatched_term, round->index)) {
+		driver->rounds_await_entries = true;
+		return;
+	}
+	round->unmatched_term = 0;
+	round_serve_unwritten(driver, round);
+}
+
+/* A read index can arrive before its entries, which may take the bulk connection. */
+void driver_rounds_appended(struct driver *driver)
+{
+	if (!driver->rounds_await_entries)
+		return;
+	driver->rounds_await_entries = false;
+	for (unsigned i = 0; i < GROUP_READS_MAX; i++)
+		round_check_log(driver, &driver->rounds[i]);
+}
+
+void driver_round_ready(struct driver *driver, uint64_t request, uint64_t index, uint64_t term)
 {
 	for (unsigned i = 0; i < GROUP_READS_MAX; i++) {
 		struct read_round *round = &driver->rounds[i];
@@ -555,10 +577,11 @@ void driver_round_ready(struct driver *driver, uint64_t request, uint64_t index,
 			continue;
 		round->ready = true;
 		round->index = index;
+		round->unmatched_term = term;
 		if (index <= driver->applied)
 			round_end(driver, round, STATUS_OK, 0);
-		else if (matched)
-			round_serve_unwritten(driver, round);
+		else
+			round_check_log(driver, round);
 		return;
 	}
 }

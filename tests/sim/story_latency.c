@@ -24,6 +24,7 @@ static void wan3(struct world_knobs *knobs)
 	knobs->support_us = LEASE_US;
 	knobs->heartbeat_us = 100000;
 	knobs->disk_us = 300;
+	knobs->check_interval_us = 0; /* An entry of the copy check holds all reads until it is applied. */
 	knobs->memory_size = UINT64_C(64) << 20;
 }
 
@@ -201,7 +202,6 @@ static void play_failover(struct world *world)
 static void narrow_wan3(struct world_knobs *knobs)
 {
 	wan3(knobs);
-	knobs->check_interval_us = 0;
 	knobs->clock_error_ppm = 100; /* Drift passes for a queue on the way back, which widens the window. */
 	knobs->memory_size = UINT64_C(1) << 30;
 	knobs->large_memtables = true;

@@ -487,7 +487,7 @@ static inline void carry_out(
 		assert_true(effect->readable.index >= read->floor); /* nothing stale */
 		read->done = true;
 		read->index = effect->readable.index;
-		read->matched = effect->readable.matched;
+		read->matched = group_matches_leader(node->group, effect->readable.term, read->index);
 		if (read->matched && read->index <= cluster->committed &&
 			read->index >= group_status(node->group, clock_of(cluster, at)).first)
 			assert_int_equal(group_term_of(node->group, read->index), cluster->history[read->index].term);

@@ -496,8 +496,9 @@ static uint64_t key_of_read(void *arg, struct driver *driver, uint64_t token)
 	return hash64(bytes_text(token == keyed_reads[0] ? "written" : "other"));
 }
 
-/* Two reads get an index that the follower has but has not applied. Returns how many of them are served at once. */
-static unsigned read_below(const struct command *command, uint64_t key_hash, uint64_t term_ahead)
+/* Two reads get an index that the follower has not applied, before its entry if `overtakes`. Returns how many of them
+ * are served once both have arrived. */
+static unsigned read_below(const struct command *command, uint64_t key_hash, uint64_t term_ahead, bool overtakes)
 {
 	uint64_t leader = cluster_leader(&cluster, SLOT_SHARD), follower = other_than(leader, 0);
 	struct driver *driver = driver_at(follower);
@@ -506,7 +507,8 @@ static unsigned read_below(const struct command *command, uint64_t key_hash, uin
 	uint64_t last = group_status(driver_group(driver), cluster.time.now_ns).last;
 	uint64_t write = token_next(&cluster);
 	driver_propose(driver_at(leader), command, key_hash, write, cluster.time);
-	await_in_log(follower, last);
+	if (!overtakes)
+		await_in_log(follower, last);
 	for (unsigned i = 0; i < 2; i++) {
 		keyed_reads[i] = token_next(&cluster);
 		driver_read(driver, keyed_reads[i], cluster.time);
@@ -520,6 +522,10 @@ static unsigned read_below(const struct command *command, uint64_t key_hash, uin
 		.term = term_at(leader) + term_ahead,
 		.read_index_reply = { .nonce = driver_group(driver)->nonce, .index = last + 1 } };
 	driver_received(driver, leader, &reply, cluster.time);
+	if (overtakes) {
+		assert_false(cluster.answers[keyed_reads[1]].done);
+		await_in_log(follower, last);
+	}
 	assert_false(cluster.answers[keyed_reads[0]].done);
 	unsigned served = cluster.answers[keyed_reads[1]].done;
 	assert_int_equal(await(&cluster, keyed_reads[0])->outcome.status, STATUS_OK);
@@ -533,16 +539,19 @@ static void test_read_index_waits_only_for_its_key(void **state)
 	(void)state;
 	const uint64_t written = hash64(bytes_text("written"));
 	struct command command = put("written", "value");
-	assert_int_equal(read_below(&command, written, 0), 1);
-	assert_int_equal(read_below(&command, written, 1), 0); /* That leader's entry at the index may be another. */
-	assert_int_equal(read_below(&command, 0, 0), 0);       /* The entry names no key. */
+	assert_int_equal(read_below(&command, written, 0, false), 1);
+	assert_int_equal(
+		read_below(&command, written, 1, false), 0);	/* That leader's entry at the index may be another. */
+	assert_int_equal(read_below(&command, 0, 0, false), 0); /* The entry names no key. */
+	assert_int_equal(read_below(&command, written, 0, true), 1);
+	assert_int_equal(read_below(&command, written, 1, true), 0);
 
 	uint8_t memory[64];
 	struct packer parts;
 	pack_init(&parts, memory, sizeof(memory));
 	txn_part_pack(&(struct txn_part){ .kind = TXN_PUT, .key = command.key, .value = command.value }, &parts);
 	command = (struct command){ .kind = COMMAND_TXN, .map_epoch = command.map_epoch, .value = pack_result(&parts) };
-	assert_int_equal(read_below(&command, 0, 0), 1);
+	assert_int_equal(read_below(&command, 0, 0, false), 1);
 }
 
 /* Starts a read in each of 20 turns, without delivering anything. */
