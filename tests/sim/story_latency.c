@@ -163,6 +163,8 @@ static void kill_leader(struct world *world, uint64_t down_ms, uint64_t us_norma
 	struct paced_stream streams[] = { { .region = US, .operation = OPERATION_PUT, .rate = 200, .retries = true },
 		{ .region = AP, .operation = OPERATION_PUT, .rate = 200, .retries = true } };
 	const uint64_t kill_ns = world->now_ns + WORLD_SECOND / 2;
+	/* A node that is back so soon may get its leaders again just after the election. */
+	const uint64_t handover_us = down_ms * 1000 < LEASE_US ? 2 * NEAR_US : 0;
 
 	world_at(world, kill_ns, on_kill, NULL, EU, NULL);
 	world_at(world, kill_ns + down_ms * 1000000, on_start, NULL, EU, NULL);
@@ -173,8 +175,8 @@ static void kill_leader(struct world *world, uint64_t down_ms, uint64_t us_norma
 		world_log(world, "latency: leader down for %llu ms: writes from %s stall for %llu us",
 			(unsigned long long)down_ms, world_region_names[streams[i].region],
 			(unsigned long long)stall_us);
-		if (stall_us >
-			LEASE_US + LEASE_US / 50 + 3 * LONGEST_US) /* Clock drift lengthens a promise by up to 2%. */
+		/* Clock drift lengthens a promise by up to 2%. */
+		if (stall_us > LEASE_US + LEASE_US / 50 + 3 * LONGEST_US + handover_us)
 			world_fail(world, "writes from %s stall for %llu us", world_region_names[streams[i].region],
 				(unsigned long long)stall_us);
 	}
