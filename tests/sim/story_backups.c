@@ -6,6 +6,7 @@
 #include "server/node/backup/control.h"
 #include "server/node/backup/settings_archive.h"
 #include "server/node/node_internal.h"
+#include "server/replica/backup/archive_marks.h"
 #include "storage/backup/object.h"
 #include "storage/backup/rules.h"
 #include "tests/sim/backup_read.h"
@@ -164,6 +165,33 @@ static void play_dead_target(struct world *world)
 	if (backups_complete(world, false).outcome == BACKUP_COMPLETE &&
 		world_newest_map(world)->backup.streams[0].base == first.id)
 		world_fail(world, "a merge removed a log that was not archived, and no full backup followed");
+}
+
+/* As in a shard that was reverted, or recovered from a replica that had missed the last full backup. */
+static void forget_last_scan(struct world *world, uint64_t shard)
+{
+	for (unsigned slot = 0; slot < world->node_count; slot++) {
+		const struct hosted *hosted = node_hosted(world->nodes[slot].node, shard);
+		struct archive_marks *marks =
+			hosted != NULL ? (struct archive_marks *)driver_archive(hosted->driver) : NULL;
+
+		for (uint32_t i = 0; marks != NULL && i < marks->stream_count; i++)
+			marks->streams[i].scan.base--;
+	}
+}
+
+static void play_gap_with_old_base(struct world *world)
+{
+	(void)backups_complete(world, true);
+	split_first_shard(world);
+	forget_last_scan(world, world_newest_map(world)->shards[1].id);
+	set_target_down(world, 80000);
+	story_wait_ms(world, 5000);
+	request_merge(world);
+	story_wait_ms(world, 70000);
+	if (ranges_done(world, OPERATION_MERGE) == 0)
+		world_fail(world, "meta ignores the gap of a shard with an old base, and the merge waits");
+	story_wait_ms(world, 5000);
 }
 
 /* The stream has no base yet, but the backup that is about to become one needs every change after its cut. */
@@ -744,6 +772,8 @@ static const struct scenario scenarios[] = {
 		with_ranges, play_merge_after_cut },
 	{ "backup-commit-merge", "a merge gives up on a failing target while a backup waits to store its manifest",
 		with_ranges, play_merge_during_commit },
+	{ "backup-old-base", "a shard that has forgotten the last full backup reports a gap", with_ranges,
+		play_gap_with_old_base },
 	{ "backup-bundles", "bundles are merged, also while the target fails, and never across a full backup", lan,
 		play_bundles },
 	{ "backup-scans", "leaders and ranges change during slow scans", with_ranges, play_scans },

@@ -357,14 +357,18 @@ bool backup_capture_report(
 		return false;
 	const struct capture_changes *changes = &own->changes;
 	const struct capture_fault *fault = own->scan.fault.text[0] != '\0' ? &own->scan.fault : &changes->fault;
+	const bool gap = applied->gap || is_lost(marks, own);
+	/* Meta ignores a gap in an older base, which a reverted or recovered shard may have returned to. */
+	const uint64_t base = gap && applied->scan.base < stream->base ? stream->base : applied->scan.base;
+
 	*report = (struct backup_report){ .shard = shard->id,
 		.stream = stream->id,
 		.hash_first = shard->hash_first,
 		.hash_last = shard->hash_last,
-		.base = applied->scan.base,
+		.base = base,
 		.scanned = applied->scan.cursor == BACKUP_CURSOR_END &&
 			   hash_range_covers(applied->scan.range, marks->range),
-		.gap = applied->gap || is_lost(marks, own),
+		.gap = gap,
 		.bytes = applied->scan.bytes,
 		.highest = driver_version_max(hosted->driver),
 		.archived = hash_range_equal(changes->stored.range, marks->range) ? changes->stored.version : 0,
