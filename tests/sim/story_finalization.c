@@ -399,6 +399,10 @@ static void reach_new_target(struct world *world)
 	backups_add_again(world, TARGET_US);
 	AWAIT(world, new_target_has_all(world), "the old erasures to reach a new target");
 	run.target->refused_part = NULL;
+}
+
+static void await_old_forms_gone(struct world *world)
+{
 	AWAIT(world, outbox_version(WAITING_ERASED) == 0 && outbox_version(WAITING_MOVED) == 0, "empty outboxes");
 	AWAIT(world, count_lines(world) == 0, "EXCLUSIONS to drain");
 }
@@ -422,6 +426,7 @@ static void convert(struct world *world)
 	run.target->down_until_ns = 0;
 	crash_during(world, FINALIZATION_TARGET_ERASURES);
 	reach_new_target(world);
+	await_old_forms_gone(world);
 }
 
 static void play_direct(struct world *world)
@@ -471,6 +476,9 @@ static void play_without_target(struct world *world)
 		finalize(world, FEATURE_NEWEST);
 		crash_during(world, FINALIZATION_NODE_ERASURES);
 		reach_new_target(world);
+		/* Without a target, passes end once the rows have records. A new leader deletes any that are left. */
+		install(world, FEATURE_NEWEST);
+		await_old_forms_gone(world);
 		backups_change_target(world, TARGET_US, BACKUP_REMOVE_TARGET);
 		backups_add_again(world, TARGET_EU);
 	}
