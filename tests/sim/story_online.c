@@ -365,6 +365,7 @@ static void over_wan(struct world_knobs *knobs)
 	knobs->clients_per_region = 1;
 	knobs->support_us = 1200000;
 	knobs->heartbeat_us = 120000;
+	knobs->memory_size = UINT64_C(64) << 20; /* With 2 MiB, a copy under writes can take over MOVE_MS_MAX. */
 	knobs->disk_full = knobs->bit_flips = knobs->damages = false;
 	knobs->erase_within_s = 0;
 }
