@@ -191,7 +191,7 @@ ifneq ($(FILTER),)
 CLUSTER_TESTS := $(foreach t,$(CLUSTER_TESTS),$(if $(findstring $(FILTER),$(t)),$(t)))
 endif
 # The part that `make test` runs: it needs no root, browser or network, and measures no latency.
-CLUSTER_QUICK := $(addprefix tests/cluster/test_,audit domctl example expire powercut residency scan watch)
+CLUSTER_QUICK := $(addprefix tests/cluster/test_,audit example expire powercut residency scan watch)
 CLUSTER_TESTS := $(call slice,$(filter-out $(if $(SKIP_QUICK),$(CLUSTER_QUICK)),$(CLUSTER_TESTS)))
 .PHONY: cluster-quick
 cluster-quick: all $(BUILD)/powercut.so $(OUT)/docs/hello $(OUT)/tests/cluster/churn $(OUT)/tests/nofsync/domiciled
