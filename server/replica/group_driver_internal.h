@@ -184,7 +184,7 @@ struct driver {
 	struct refusals refusals;
 	struct tokens reads_gathered;
 	struct read_round rounds[GROUP_READS_MAX];
-	bool rounds_await_entries; /* A round may have an `unmatched_term`. */
+	bool rounds_await_entries; /* Spares each append a scan of `rounds` for an `unmatched_term`. */
 	uint64_t read_request, change_request;
 	struct driver_refusal refusal;
 	struct forwards forwards;

@@ -358,7 +358,7 @@ bool backup_capture_report(
 	const struct capture_changes *changes = &own->changes;
 	const struct capture_fault *fault = own->scan.fault.text[0] != '\0' ? &own->scan.fault : &changes->fault;
 	const bool gap = applied->gap || is_lost(marks, own);
-	/* Meta ignores a gap in an older base, which a reverted or recovered shard may have returned to. */
+	/* A reverted or recovered shard may name an older full backup as its base. Meta would ignore that gap. */
 	const uint64_t base = gap && applied->scan.base < stream->base ? stream->base : applied->scan.base;
 
 	*report = (struct backup_report){ .shard = shard->id,
