@@ -260,15 +260,21 @@ static void on_begin(evutil_socket_t fd, short what, void *arg)
 	getrusage(RUSAGE_SELF, &run->usage);
 }
 
+static void measure_cpu(struct run *run)
+{
+	struct rusage usage;
+
+	getrusage(RUSAGE_SELF, &usage);
+	run->result->cpu = (cpu_seconds(&usage) - cpu_seconds(&run->usage)) / run->result->seconds;
+}
+
 static void on_end(evutil_socket_t fd, short what, void *arg)
 {
 	struct run *run = arg;
-	struct rusage usage;
 
 	(void)fd;
 	(void)what;
-	getrusage(RUSAGE_SELF, &usage);
-	run->result->cpu = (cpu_seconds(&usage) - cpu_seconds(&run->usage)) / run->result->seconds;
+	measure_cpu(run);
 	if (run->settings->rate == 0)
 		run->over = true;
 	stop_when_empty(run);
@@ -494,6 +500,8 @@ int load_run(const struct load_settings *settings, const struct workload *worklo
 			start_closed_loop(&run);
 		if (!is_empty(&run))
 			event_base_dispatch(run.base);
+		if (evtimer_pending(run.end, NULL)) /* The last answer came before the timer. */
+			measure_cpu(&run);
 		give_up(&run);
 		close_interval(&run);
 		judge(&run);
