@@ -64,6 +64,11 @@ make_dir() { # the directory of --keep, or one that goes with us
 	fi
 }
 leave() {
+	local file
+	# The command may have restarted a server, which would still write while its directory is removed.
+	for file in ${dir:+"$dir"/*/pid}; do
+		[ ! -s "$file" ] || pids+=("$(<"$file")")
+	done
 	end_all
 	[ -n "$keep" ] || [ -z "$dir" ] || rm -rf "$dir"
 }
