@@ -13,13 +13,13 @@
 
 #define PERIOD_MIN_NS (250 * MS_NS)
 
-enum { SHRINKS_TO_REBASE = 3 };
+enum { SHRINKS_TO_REBASE = 3, STEADY_PERIODS_TO_REBASE = 3 };
 
 static void begin_period(struct flow_window *window, uint64_t now_ns)
 {
 	window->period.start_ns = now_ns;
 	window->period.estimate = window->limits.min;
-	window->period.delay_min_ns = UINT64_MAX;
+	window->period.delay_min_ns = window->period.in_flight_min = UINT64_MAX;
 	window->period.late = window->period.timely = 0;
 	window->period.has_queued = false;
 }
@@ -29,6 +29,33 @@ void flow_window_init(struct flow_window *window, struct flow_limits limits)
 	assert(limits.min > 0 && limits.min <= limits.initial && limits.initial <= limits.max);
 	*window = (struct flow_window){ .limits = limits, .bytes = limits.initial };
 	begin_period(window, 0);
+}
+
+static void track_steady_delay(struct flow_window *window, bool is_congested)
+{
+	const uint64_t delay_ns = window->period.delay_min_ns, first_ns = window->steady.delay_ns;
+	const uint64_t change_ns = delay_ns > first_ns ? delay_ns - first_ns : first_ns - delay_ns;
+
+	if (is_congested && window->period.timely == 0 && change_ns <= window->limits.target_ns / 4)
+		window->steady.periods++;
+	else
+		window->steady = (struct flow_steady_delay){ .delay_ns = delay_ns, .bytes = window->bytes };
+}
+
+/* A slightly longer route shrinks the window slowly, and a much longer one takes it straight to its minimum. Neither
+ * makes three large shrinks in a row. */
+static bool has_longer_route(const struct flow_window *window)
+{
+	const struct flow_limits *limits = &window->limits;
+
+	if (!limits->is_link || window->steady.periods < STEADY_PERIODS_TO_REBASE)
+		return false;
+	if (window->bytes < window->steady.bytes / 2)
+		return true;
+	/* With more in flight, the link's own queue is still draining. A delay near the target is the queue of another
+	 * link on the same path. */
+	return window->bytes == limits->min && window->period.in_flight_min <= 2 * limits->min &&
+	       window->steady.delay_ns > window->base_ns + 2 * limits->target_ns;
 }
 
 /* A delay that a smaller window does not cure is a longer route, or somebody else's queue. It becomes the base, or the
@@ -46,9 +73,11 @@ static void end_period(struct flow_window *window)
 		window->was_congested = is_congested || (window->was_congested && window->period.has_queued);
 	window->last_estimate = was_unloaded ? 0 : window->period.estimate;
 	window->shrinks = window->bytes < before - before / 10 ? window->shrinks + 1 : 0;
-	if (was_unloaded || window->shrinks == SHRINKS_TO_REBASE) {
+	track_steady_delay(window, is_congested);
+	if (was_unloaded || window->shrinks == SHRINKS_TO_REBASE || has_longer_route(window)) {
 		window->base_ns = window->period.delay_min_ns;
 		window->shrinks = 0;
+		window->steady = (struct flow_steady_delay){ 0 };
 	}
 }
 
@@ -89,6 +118,8 @@ void flow_window_sample(struct flow_window *window, struct flow_sample sample, u
 
 	/* A hop that many senders share may deliver less than the smallest window to each, however much they offer. */
 	if (sample.in_flight > window->limits.min || sample.offered > 2 * window->limits.min) {
+		if (sample.in_flight < window->period.in_flight_min)
+			window->period.in_flight_min = sample.in_flight;
 		window->period.has_queued |= has_queued;
 		window->period.late += sample.delay_ns > allowed_ns;
 		window->period.timely += sample.delay_ns <= allowed_ns;

@@ -9,6 +9,9 @@
 struct flow_limits {
 	uint64_t min, initial, max; /* Of the window, in bytes; 0 < min <= initial <= max. */
 	uint64_t target_ns;	    /* The queueing delay to aim for. It must exceed the hop's usual jitter. */
+	/* A steady delay that a smaller window leaves unchanged is a longer route. Not for a queue that many senders
+	 * share, since each would take the others' work for the route, and add its own. */
+	bool is_link;
 };
 
 /* Work that has been completed. */
@@ -20,6 +23,12 @@ struct flow_sample {
 	uint64_t offered;
 };
 
+/* Periods in a row with only late samples, whose least delay has moved by at most a quarter of the target. */
+struct flow_steady_delay {
+	uint64_t delay_ns, bytes; /* The least delay and the window just before them. */
+	uint64_t periods;
+};
+
 struct flow_window {
 	struct flow_limits limits;
 	uint64_t bytes;		/* How much may be in flight. */
@@ -29,12 +38,14 @@ struct flow_window {
 	uint64_t last_estimate; /* Of the previous period; 0 if the hop was idle or unloaded. */
 	bool was_congested; /* Since the last loaded period without a queue. Otherwise it doubles in each round trip. */
 	uint8_t shrinks;    /* Periods in a row that have shrunk the window by over a tenth. */
+	struct flow_steady_delay steady;
 	struct {
 		uint64_t start_ns;
-		uint64_t estimate;     /* The largest window that a sample supports. */
-		uint64_t delay_min_ns; /* UINT64_MAX: there is no sample yet. */
-		bool has_queued;       /* A sample under load has waited for half of the target. */
-		uint32_t late, timely; /* Samples under load, by whether they have missed the target. */
+		uint64_t estimate;	/* The largest window that a sample supports. */
+		uint64_t delay_min_ns;	/* UINT64_MAX: there is no sample yet. */
+		uint64_t in_flight_min; /* Of the samples under load; UINT64_MAX without one. */
+		bool has_queued;	/* A sample under load has waited for half of the target. */
+		uint32_t late, timely;	/* Samples under load, by whether they have missed the target. */
 	} period;
 };
 

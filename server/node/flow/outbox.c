@@ -36,7 +36,7 @@ enum {
 #define ANSWER_TIME_NS	    (500 * MS_NS) /* For the peer to act on a message that has arrived. */
 
 static const struct flow_limits window_limits = {
-	.min = 32 << 10, .initial = 128 << 10, .max = 64 << 20, .target_ns = 40 * MS_NS
+	.min = 32 << 10, .initial = 128 << 10, .max = 64 << 20, .target_ns = 40 * MS_NS, .is_link = true
 };
 
 struct queued_message {

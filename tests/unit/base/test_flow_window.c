@@ -20,23 +20,26 @@ static struct hop hop_of(uint64_t bytes_per_s, uint64_t delay_ms)
 {
 	struct hop hop = { .now_ns = SECOND_NS, .bytes_per_s = bytes_per_s, .delay_ns = delay_ms * MS_NS };
 
-	flow_window_init(&hop.window,
-		(struct flow_limits){ .min = 32 * KB, .initial = 128 * KB, .max = 64 * MB, .target_ns = 40 * MS_NS });
+	flow_window_init(&hop.window, (struct flow_limits){ .min = 32 * KB,
+					      .initial = 128 * KB,
+					      .max = 64 * MB,
+					      .target_ns = 40 * MS_NS,
+					      .is_link = true });
 	return hop;
 }
 
-/* Sends one full window per round trip. Returns the last round trip in ms. */
+/* Sends one full window and a mark of one byte per round trip, as a link does. Returns the last round trip in
+ * ms. */
 static uint64_t saturate(struct hop *hop, uint64_t ms)
 {
 	uint64_t rtt_ns = 0;
 
 	for (const uint64_t end_ns = hop->now_ns + ms * MS_NS; hop->now_ns < end_ns;) {
-		const uint64_t drain_ns = hop->window.bytes * SECOND_NS / hop->bytes_per_s;
+		const uint64_t sent = hop->window.bytes + 1, drain_ns = sent * SECOND_NS / hop->bytes_per_s;
 
 		rtt_ns = (drain_ns > hop->delay_ns ? drain_ns : hop->delay_ns) + hop->foreign_ns;
 		hop->now_ns += rtt_ns;
-		flow_window_sample(&hop->window, (struct flow_sample){ hop->window.bytes, rtt_ns, hop->foreign_ns, 0 },
-			hop->now_ns);
+		flow_window_sample(&hop->window, (struct flow_sample){ sent, rtt_ns, hop->foreign_ns, 0 }, hop->now_ns);
 	}
 	return rtt_ns / MS_NS;
 }
@@ -109,6 +112,81 @@ static void does_not_give_way_to_a_longer_delay(void **state)
 	assert_true(hop.window.bytes >= 25 * MB / 10 * 3);
 }
 
+/* A large step reaches the smallest window at once, and a small one shrinks the window only a little in each period. */
+static void fills_a_longer_route_of_any_length(void **state)
+{
+	(void)state;
+	static const uint64_t delays_ms[][2] = { { 1, 175 }, { 1, 600 }, { 20, 200 }, { 70, 115 }, { 200, 245 } };
+
+	for (size_t i = 0; i < sizeof(delays_ms) / sizeof(delays_ms[0]); i++) {
+		for (uint64_t bytes_per_s = MB; bytes_per_s <= 25 * MB; bytes_per_s *= 5) {
+			struct hop hop = hop_of(bytes_per_s, delays_ms[i][0]);
+			const uint64_t longer_ms = delays_ms[i][1];
+
+			flow_window_sample(&hop.window, (struct flow_sample){ KB, hop.delay_ns, 0, 0 }, hop.now_ns);
+			saturate(&hop, 3000);
+			hop.delay_ns = longer_ms * MS_NS;
+			assert_in_range(saturate(&hop, 40000), longer_ms, longer_ms + 41);
+			assert_true(hop.window.bytes >= bytes_per_s / 1000 * longer_ms);
+		}
+	}
+}
+
+static void does_not_take_its_draining_queue_for_a_longer_route(void **state)
+{
+	(void)state;
+	struct hop hop = hop_of(25 * MB, 70);
+
+	saturate(&hop, 3000);
+	const uint64_t start_ns = hop.now_ns, sent = hop.window.bytes;
+
+	hop.bytes_per_s = 50 * KB;
+	for (uint64_t bytes = sent / 8; bytes <= sent; bytes += sent / 8) {
+		const uint64_t delay_ns = bytes * SECOND_NS / hop.bytes_per_s;
+
+		hop.now_ns = start_ns + delay_ns;
+		flow_window_sample(&hop.window, (struct flow_sample){ bytes, delay_ns, 0, 0 }, hop.now_ns);
+	}
+	assert_int_equal(hop.window.bytes, 32 * KB);
+	saturate(&hop, 600000);
+	assert_in_range(hop.window.bytes, 32 * KB, 35 * KB);
+}
+
+/* Returns the base delay in ms after a minute at the smallest window, behind a steady queue of other senders. */
+static uint64_t base_behind_others(bool is_link, uint64_t queue_ms)
+{
+	struct hop hop = hop_of(25 * MB, 70);
+
+	hop.window.limits.is_link = is_link;
+	hop.window.bytes = hop.window.limits.min;
+	flow_window_sample(&hop.window, (struct flow_sample){ KB, hop.delay_ns, 0, 0 }, hop.now_ns);
+	hop.delay_ns += queue_ms * MS_NS;
+	saturate(&hop, 60000);
+	return hop.window.base_ns / MS_NS;
+}
+
+static void does_not_take_a_shared_queue_for_a_longer_route(void **state)
+{
+	(void)state;
+	assert_int_equal(base_behind_others(true, 55), 70);
+	assert_int_equal(base_behind_others(false, 150), 70);
+	assert_int_equal(base_behind_others(true, 150), 220);
+}
+
+static void keeps_its_base_while_the_rate_varies(void **state)
+{
+	(void)state;
+	struct hop hop = hop_of(5 * MB, 70);
+	uint32_t random = 1;
+
+	for (unsigned i = 0; i < 2400; i++) {
+		random = random * 1664525 + 1013904223;
+		hop.bytes_per_s = 4500 * KB + (random >> 8) % MB;
+		saturate(&hop, 250);
+		assert_int_equal(hop.window.base_ns, hop.delay_ns);
+	}
+}
+
 static void grows_beside_a_known_foreign_queue(void **state)
 {
 	(void)state;
@@ -154,6 +232,10 @@ int main(void)
 		cmocka_unit_test(does_not_hold_back_a_slow_start),
 		cmocka_unit_test(ignores_one_pause),
 		cmocka_unit_test(does_not_give_way_to_a_longer_delay),
+		cmocka_unit_test(fills_a_longer_route_of_any_length),
+		cmocka_unit_test(does_not_take_its_draining_queue_for_a_longer_route),
+		cmocka_unit_test(does_not_take_a_shared_queue_for_a_longer_route),
+		cmocka_unit_test(keeps_its_base_while_the_rate_varies),
 		cmocka_unit_test(grows_beside_a_known_foreign_queue),
 		cmocka_unit_test(keeps_its_size_under_light_load),
 		cmocka_unit_test(stays_within_its_limits),

@@ -200,6 +200,31 @@ static void policies_share_the_link_whatever_their_message_size(void **state)
 	assert_in_range(rig.policies[1].bytes, 55 * MB, 65 * MB);
 }
 
+static void saturate_ms(unsigned ms)
+{
+	for (unsigned i = 0; i < ms / 10; i++) {
+		keep_busy(0, 100 * KB);
+		run_ms(10);
+	}
+}
+
+static void a_link_stays_full_when_its_route_gets_longer(void **state)
+{
+	static const uint64_t rtts_ms[][2] = { { 1, 175 }, { 20, 300 }, { 70, 125 } };
+
+	for (size_t i = 0; i < sizeof(rtts_ms) / sizeof(rtts_ms[0]); i++) {
+		if (i > 0)
+			close_link(state);
+		open_link(16, rtts_ms[i][0]);
+		saturate_ms(3000);
+		rig.delay_ns = rtts_ms[i][1] * MS_NS / 2;
+		saturate_ms(10000);
+		rig.policies[0].bytes = 0;
+		saturate_ms(5000);
+		assert_in_range(rig.policies[0].bytes, 9 * MB, 11 * MB);
+	}
+}
+
 static void groups_of_a_policy_take_turns(void **state)
 {
 	(void)state;
@@ -390,6 +415,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_teardown(a_light_policy_does_not_wait_behind_bulk, close_link),
 		cmocka_unit_test_teardown(policies_share_the_link_whatever_their_message_size, close_link),
+		cmocka_unit_test_teardown(a_link_stays_full_when_its_route_gets_longer, close_link),
 		cmocka_unit_test_teardown(groups_of_a_policy_take_turns, close_link),
 		cmocka_unit_test_teardown(a_fast_short_link_needs_no_second_connection, close_link),
 		cmocka_unit_test_teardown(an_idle_link_is_not_trusted_to_be_as_fast_as_it_was, close_link),
