@@ -7,6 +7,7 @@
 #include <cmocka.h>
 
 #include "base/flow_window.h"
+#include "base/prng.h"
 #include "base/time_units.h"
 
 enum { KB = 1000, MB = 1000 * KB };
@@ -28,8 +29,7 @@ static struct hop hop_of(uint64_t bytes_per_s, uint64_t delay_ms)
 	return hop;
 }
 
-/* Sends one full window and a mark of one byte per round trip, as a link does. Returns the last round trip in
- * ms. */
+/* Sends a full window and a one-byte mark per round trip, as a link does. Returns the last round trip in ms. */
 static uint64_t saturate(struct hop *hop, uint64_t ms)
 {
 	uint64_t rtt_ns = 0;
@@ -152,8 +152,8 @@ static void does_not_take_its_draining_queue_for_a_longer_route(void **state)
 	assert_in_range(hop.window.bytes, 32 * KB, 35 * KB);
 }
 
-/* Returns the base delay in ms after a minute at the smallest window, behind a steady queue of other senders. */
-static uint64_t base_behind_others(bool is_link, uint64_t queue_ms)
+/* Returns the base delay in ms after `ms` at the smallest window, behind a steady queue of other senders. */
+static uint64_t base_behind_others(bool is_link, uint64_t queue_ms, uint64_t ms)
 {
 	struct hop hop = hop_of(25 * MB, 70);
 
@@ -161,27 +161,59 @@ static uint64_t base_behind_others(bool is_link, uint64_t queue_ms)
 	hop.window.bytes = hop.window.limits.min;
 	flow_window_sample(&hop.window, (struct flow_sample){ KB, hop.delay_ns, 0, 0 }, hop.now_ns);
 	hop.delay_ns += queue_ms * MS_NS;
-	saturate(&hop, 60000);
+	saturate(&hop, ms);
 	return hop.window.base_ns / MS_NS;
 }
 
 static void does_not_take_a_shared_queue_for_a_longer_route(void **state)
 {
 	(void)state;
-	assert_int_equal(base_behind_others(true, 55), 70);
-	assert_int_equal(base_behind_others(false, 150), 70);
-	assert_int_equal(base_behind_others(true, 150), 220);
+	assert_int_equal(base_behind_others(true, 55, 60000), 70);
+	assert_int_equal(base_behind_others(false, 150, 60000), 70);
+	assert_int_equal(base_behind_others(true, 150, 1700), 70);
+	assert_int_equal(base_behind_others(true, 150, 60000), 220);
+}
+
+static void sample_after_100_ms(struct hop *hop, uint64_t in_flight, uint64_t delay_ms)
+{
+	hop->now_ns += 100 * MS_NS;
+	flow_window_sample(&hop->window, (struct flow_sample){ in_flight, delay_ms * MS_NS, 0, 0 }, hop->now_ns);
+}
+
+/* Light flows may exceed the window, and so keep a steady queue on a narrow link. */
+static void keeps_its_base_behind_its_own_steady_queue(void **state)
+{
+	(void)state;
+	struct hop hop = hop_of(100 * KB, 70);
+
+	sample_after_100_ms(&hop, KB, 70);
+	for (unsigned i = 0; i < 100; i++)
+		sample_after_100_ms(&hop, 90 * KB, 900);
+	assert_int_equal(hop.window.bytes, 32 * KB);
+	assert_int_equal(hop.window.base_ns, hop.delay_ns);
+}
+
+static void keeps_its_base_while_some_samples_are_timely(void **state)
+{
+	(void)state;
+	struct hop hop = hop_of(25 * MB, 70);
+
+	sample_after_100_ms(&hop, KB, 70);
+	for (uint64_t i = 0, in_flight = MB; i < 100; i++, in_flight -= in_flight / 50)
+		sample_after_100_ms(&hop, in_flight, i % 3 == 0 ? 105 : 120);
+	assert_true(hop.window.bytes < MB / 4);
+	assert_int_equal(hop.window.base_ns, hop.delay_ns);
 }
 
 static void keeps_its_base_while_the_rate_varies(void **state)
 {
 	(void)state;
 	struct hop hop = hop_of(5 * MB, 70);
-	uint32_t random = 1;
+	struct prng prng;
 
+	prng_seed(&prng, 1);
 	for (unsigned i = 0; i < 2400; i++) {
-		random = random * 1664525 + 1013904223;
-		hop.bytes_per_s = 4500 * KB + (random >> 8) % MB;
+		hop.bytes_per_s = 4500 * KB + prng_below(&prng, MB);
 		saturate(&hop, 250);
 		assert_int_equal(hop.window.base_ns, hop.delay_ns);
 	}
@@ -235,6 +267,8 @@ int main(void)
 		cmocka_unit_test(fills_a_longer_route_of_any_length),
 		cmocka_unit_test(does_not_take_its_draining_queue_for_a_longer_route),
 		cmocka_unit_test(does_not_take_a_shared_queue_for_a_longer_route),
+		cmocka_unit_test(keeps_its_base_behind_its_own_steady_queue),
+		cmocka_unit_test(keeps_its_base_while_some_samples_are_timely),
 		cmocka_unit_test(keeps_its_base_while_the_rate_varies),
 		cmocka_unit_test(grows_beside_a_known_foreign_queue),
 		cmocka_unit_test(keeps_its_size_under_light_load),
