@@ -52,8 +52,8 @@ static bool has_longer_route(const struct flow_window *window)
 		return false;
 	if (window->bytes < window->steady.bytes / 2)
 		return true;
-	/* With more in flight, the link's own queue is still draining. A delay near the target is the queue of another
-	 * link on the same path. */
+	/* With over twice the minimum in flight, the delay may be the link's own queue. A rise of up to two targets may
+	 * be the queue of another link on the same path. */
 	return window->bytes == limits->min && window->period.in_flight_min <= 2 * limits->min &&
 	       window->steady.delay_ns > window->base_ns + 2 * limits->target_ns;
 }

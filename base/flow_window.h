@@ -9,8 +9,8 @@
 struct flow_limits {
 	uint64_t min, initial, max; /* Of the window, in bytes; 0 < min <= initial <= max. */
 	uint64_t target_ns;	    /* The queueing delay to aim for. It must exceed the hop's usual jitter. */
-	/* A steady delay that a smaller window leaves unchanged is a longer route. Not for a queue that many senders
-	 * share, since each would take the others' work for the route, and add its own. */
+	/* If set, a high delay that stays steady while the window shrinks becomes the base delay. Leave it unset where
+	 * many senders share one queue: each would accept the others' backlog as its base, and then add to it. */
 	bool is_link;
 };
 
